@@ -42,6 +42,8 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     base: str = ""  # the branch that it goes into
     merge_commit: str = ""  # sha; empty until it is merged
     conflict: bool | None = None  # None: GitHub does not know yet; a list never knows
+    title: str = ""
+    is_partial: bool = False  # Its description says that it repairs only a part of the bug.
 
     def is_by_stranger(self, own_login: str) -> bool:
         """Anybody can open a pull request from our branch. GitHub may not show that our account is a member."""
@@ -56,6 +58,11 @@ class Pulls(NamedTuple):
 class OwnCommit(NamedTuple):
     sha: str
     message: str
+
+
+class Patch(NamedTuple):
+    path: str
+    text: str  # the hunks of its diff; empty for a binary or very large file
 
 
 class CommitCheck(NamedTuple):
@@ -172,6 +179,15 @@ class ListFiles(Call[tuple[str, ...]], frozen=True):
 
     repository: str
     number: int
+
+
+class ListPatches(Call[tuple[Patch, ...]], frozen=True):
+    """The first changed files of a commit, of the commits since `base`, or of the pull request `pull`."""
+
+    repository: str
+    commit: str = ""
+    base: str = ""
+    pull: int = 0
 
 
 class ReadChecks(Call[tuple[str, ...]], frozen=True):

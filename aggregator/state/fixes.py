@@ -53,3 +53,4 @@ class MergedFix(msgspec.Struct, frozen=True):
     since: Moment  # when the error first occurred, or a person asked; 0: unknown
     at: Moment  # of the merge; 0: unknown
     came_back: bool = False  # the error reopened its issue
+    is_partial: bool = False  # Its description said that a part of the bug remains.

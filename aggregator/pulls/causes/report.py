@@ -31,13 +31,20 @@ PROVEN: Mapping[str, Category] = {
 
 
 def note_merge(
-    group: str, repository: str, record: PullRecord, at: float, known: Knowledge
+    group: str,
+    repository: str,
+    record: PullRecord,
+    at: float,
+    known: Knowledge,
+    is_partial: bool = False,
 ) -> Slowly[SaveDecision]:
     totals = yield from all_totals(signatures_of(group, known), known)
     request = read_request(known.shared, group, repository)
     since = min((total.first for total in totals), default=request.at if request else 0)
     title = truncate(totals[0].title, TITLE_BYTES) if totals else ""
-    fix = MergedFix(group, record.fixer, title, record.checks == "green", int(since), int(at))
+    fix = MergedFix(
+        group, record.fixer, title, record.checks == "green", int(since), int(at), is_partial=is_partial
+    )
     return SaveDecision(*kinds.MERGED.change(record.number, repository, value=fix))
 
 
@@ -46,7 +53,9 @@ def note_return(shared: SharedState, group: str, repository: str) -> list[SaveDe
     return [
         SaveDecision(*kinds.MERGED.change(number, place, value=replace(fix, came_back=True)))
         for (number, place), fix in find_merged(shared).items()
-        if canonical(shared, fix.group) == group and place == repository.lower() and not fix.came_back
+        if canonical(shared, fix.group) == group
+        and place == repository.lower()
+        and not (fix.came_back or fix.is_partial)
     ]
 
 

@@ -6,7 +6,7 @@
 outage |
 | only old releases or flaky runs fail, or the fix needs a person's step | nothing yet |
 | the error has not occurred for seven days | that |
-| the fix was reverted or replaced, or a person wrote the issue | nothing |
+| the fix was partial, reverted or replaced, or a person wrote the issue | nothing |
 """
 
 from collections.abc import Collection
@@ -52,6 +52,8 @@ class ReturnRules(NamedTuple):
 def judge_outcome(merge: Merge, known: Knowledge, rules: ReturnRules, now: float) -> Slowly[str]:
     """A value of `Aftermath.outcome`."""
     group, at = merge.group, merge.fix.at
+    if merge.fix.is_partial:  # The error is expected to go on.
+        return UNTOLD
     if group.startswith(PREFIX) or merge.revert.state in MERGED or now - at > LONGEST:
         return UNTOLD
     if error := find_error(known.shared, joined(known.shared, group)):

@@ -27,9 +27,11 @@ from aggregator.pulls.calls import (
     CreatePull,
     ListFiles,
     ListOwnCommits,
+    ListPatches,
     ListPulls,
     MarkReady,
     OwnCommit,
+    Patch,
     Pull,
     Pulls,
     ReadConflict,
@@ -37,6 +39,7 @@ from aggregator.pulls.calls import (
     RequestReview,
     UnassignCopilot,
 )
+from aggregator.pulls.proposing.description import PARTIAL
 from aggregator.pulls.proposing.propose import FIXER
 from aggregator.reason import Reason
 from node.github.claims import AUTHOR
@@ -114,6 +117,8 @@ def pull_of(wire: WirePull) -> Pull:
         base=wire.base.ref,
         merge_commit=(wire.merge_commit_sha or "") if wire.merged_at else "",
         conflict=None if wire.mergeable is None else not wire.mergeable,
+        title=wire.title,
+        is_partial=f"\n**{PARTIAL}**" in f"\n{wire.body}",
     )
 
 
@@ -190,6 +195,21 @@ def _is_own(commit: dict[str, Any]) -> bool:
 
 async def list_files(session: Session, call: ListFiles) -> tuple[str, ...]:
     return await _read_part(session, call, "/files", lambda data: tuple(f["filename"] for f in data))
+
+
+async def list_patches(session: Session, call: ListPatches) -> tuple[Patch, ...]:
+    url = (await session.readable(call.repository)).url
+
+    def read(g: Github) -> tuple[Patch, ...]:
+        if call.pull:
+            files = get(g, f"{url}/pulls/{call.pull}/files", {"per_page": PER_PAGE})
+        elif call.base:
+            files = get(g, f"{url}/compare/{call.base}...{call.commit}")["files"]
+        else:
+            files = get(g, f"{url}/commits/{call.commit}")["files"]
+        return tuple(Patch(each["filename"], each.get("patch") or "") for each in files)
+
+    return await session.client.read(read)
 
 
 async def _read_part(

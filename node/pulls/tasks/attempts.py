@@ -1,6 +1,7 @@
 """One attempt at an issue: a fixer, then the coding agent if there is no fixer or its change fails the check."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import trio
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.github import Issue, NotSent, ReadSample
 from aggregator.issues.task import FilingTask
+from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.pulls.comments.approval import find_asked, make_proposal
@@ -30,6 +32,7 @@ from node.pulls.agent.setup import hash_settings
 from node.pulls.tasks.fixing import Files, Fixing
 from node.pulls.tasks.stored_changes import Occasion, StoredChanges
 from node.tasks.issues import IssueService
+from node.tasks.perform import drive
 
 
 class NoProposal(NamedTuple):
@@ -185,6 +188,7 @@ class Attempts:
         known = None if attempt.is_ordered else broken_check.read_broken(shared, repository)
         if why := broken_check.why_hopeless(known, this, attempt.sample):
             return NoProposal(CANNOT_RUN + why, fix.fixer)
+        fix = await self._add_history(attempt, fix)
         await run(budget.record_run(shared, group, repository, fixing.cost, now))
         proposal = await self._check(attempt, fix)
         if why := truncate(redact_public(proposal.checked.cannot_run), WHY_BYTES):
@@ -197,6 +201,19 @@ class Attempts:
         await run(broken_check.record_check(shared, repository, this))
         await self._show(attempt.task, fix, budget.RAN)
         return proposal
+
+    async def _add_history(self, attempt: _Attempt, fix: Fix) -> Fix:
+        task, issues = attempt.task, self._issues
+        history = History(
+            task.repository,
+            attempt.files.head.sha,
+            self._shared,
+            task.group,
+            issues.filing_settings.login,
+        )
+        return await drive(
+            add_history(fix, history), partial(issues.performer.perform, issues.github.github)
+        )
 
     def _why_too_costly(self, fixing: Fixing) -> str:
         return budget.why_too_costly(

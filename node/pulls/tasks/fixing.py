@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import trio
 from msgspec.structs import replace
@@ -12,7 +12,7 @@ from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.own_commands import OWN
 from aggregator.ci.logs.patterns import Pattern
 from aggregator.commands import Command
-from aggregator.github import Head, Issue, OldFile
+from aggregator.github import Call, Head, Issue, OldFile
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Cause, classify, text_of
 from aggregator.pulls.causes.own import describe_category
@@ -34,6 +34,7 @@ from node.pulls.classifier import load_model
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
 ReadDate = Callable[[str], Awaitable[float]]  # Unix seconds of the last commit of a path
+Perform = Callable[[Call[Any]], Awaitable[Any]]
 
 NO_CHECK = "the coding agent needs the command that runs the tests; set pulls.check"
 
@@ -57,6 +58,7 @@ class Files(NamedTuple):
     read_history: ReadHistory
     histories: dict[str, tuple[OldFile, ...]]  # that were read, by path
     read_date: ReadDate | None = None
+    perform: Perform | None = None  # It reads commits for the agent's task, where no node does that.
 
     def suggest(self, sample: ErrorRecord | None) -> Suggestion:
         """It parses all workflows: call it in a thread."""
@@ -160,7 +162,11 @@ class Fixing(NamedTuple):
             evidence = evidence._replace(record=shown)
         quoted = read_errors(evidence.issue) if evidence.issue and not evidence.record else ()
         fix = engine_fix(
-            config.engine or agent_command(config.cost_per_attempt), checks[0], evidence, quoted
+            config.engine or agent_command(config.cost_per_attempt),
+            checks[0],
+            evidence,
+            quoted,
+            files.checkout.files,
         )
         fix = _add_category(fix, own)
         return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""

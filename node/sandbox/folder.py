@@ -6,14 +6,21 @@ import subprocess
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
-from aggregator.github import OldFile
+from aggregator.github import Call, NotSent, OldFile
+from aggregator.issues.code.calls import ReadBlame
+from aggregator.pulls.calls import ListPatches, Patch
 from aggregator.pulls.files.attributes import Attributes, is_attributes
 from aggregator.pulls.files.tags import write_tag_header
 from aggregator.pulls.fix import COMMITS
+from aggregator.reason import Reason
+from aggregator.state.provenance import LastChange
 from node.sandbox.check import MAX_ENTRIES, MAX_UNPACKED, TOO_LARGE
 from node.sandbox.runner import IGNORED
 from node.sandbox.start import SandboxError
+
+_PATCHES = 300  # files of one commit, as GitHub lists them
 
 
 def pack_folder(folder: Path, archive: Path) -> None:
@@ -56,6 +63,37 @@ def read_date(folder: Path, path: str) -> float:
     """Unix seconds of the last commit that changed a file; 0 if there is none."""
     line = _ask_git(folder, "rev-list", "--timestamp", "--max-count=1", "HEAD", "--", path)
     return float(line.partition(" ")[0] or 0)
+
+
+def answer_from_git(folder: Path, call: Call[Any]) -> object:
+    """Answer a request about commits from the folder's own history. Raises `NotSent` for any other request."""
+    if isinstance(call, ReadBlame):
+        return tuple(filter(None, (_blame(folder, path, line) for path, line in call.lines)))
+    if isinstance(call, ListPatches) and call.commit and not call.base:
+        show = (
+            "show",
+            "--format=",
+            "--no-color",
+            "--no-ext-diff",
+            "--no-textconv",
+            "--first-parent",
+            "--relative",
+        )
+        paths = _ask_git(folder, *show, "--name-only", "-z", call.commit, "--").split("\0")[:_PATCHES]
+        diffs = {
+            path: _ask_git(folder, *show, call.commit, "--", f":(literal){path}")
+            for path in paths
+            if path
+        }
+        return tuple(Patch(path, "".join(diff.partition("@@")[1:])) for path, diff in diffs.items())
+    raise NotSent(Reason.NO_TOKEN)
+
+
+def _blame(folder: Path, path: str, line: int) -> LastChange | None:
+    """None if the line is not committed yet."""
+    text = _ask_git(folder, "blame", "--porcelain", "--no-textconv", f"-L{line},{line}", "--", path)
+    commit, subject = text.partition(" ")[0], text.partition("\nsummary ")[2].partition("\n")[0]
+    return LastChange(path, line, commit, subject, author="", at=0) if commit.strip("0") else None
 
 
 def _as_in_git(member: tarfile.TarInfo) -> tarfile.TarInfo:

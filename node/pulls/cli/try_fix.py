@@ -2,15 +2,14 @@
 
 import codecs
 import logging
-import shutil
 import sys
 import tempfile
-import textwrap
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from shlex import quote
+from typing import Any
 
 import msgspec
 import structlog
@@ -18,17 +17,25 @@ import trio
 
 from aggregator.ci.logs.facts import read_facts
 from aggregator.commands import show
-from aggregator.github import Failure, Head, ReadHead
+from aggregator.github import Call, Compute, Failure, Head, ReadHead
+from aggregator.pulls.agent.explanation import adopt_explanation
+from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.failed_job import locate_job
 from aggregator.pulls.files import diff as diffs
 from aggregator.pulls.fix import Checked, Comparison, Fix, script
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
+from aggregator.pulls.proposing.description import (
+    describe_change,
+    describe_check,
+    describe_origin,
+)
 from aggregator.pulls.proposing.propose import NO_SAMPLE
 from aggregator.pulls.proposing.restraint import why_ask
 from aggregator.records.record import BadRecord, ErrorRecord, decode, parse_traceback
-from aggregator.redact import redact_text
+from aggregator.redact import redact_public, redact_text
+from aggregator.state import SharedState
 from aggregator.text import escape_controls, restore
 from aggregator.upgrade.names import serve_old_names
 from node import sandbox
@@ -40,10 +47,18 @@ from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
 from node.config.typed import clean_repository
 from node.pulls.categories import OwnCategories
+from node.pulls.cli.draft_text import (
+    Section,
+    remove_markdown,
+    wrap,
+    write_diff_for_terminal,
+    write_section,
+)
 from node.pulls.tasks.fixing import Files, Fixing, Workshop
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.sandbox.check import read_contents
-from node.sandbox.folder import pack_folder, read_date, read_history
+from node.sandbox.folder import answer_from_git, pack_folder, read_date, read_history
+from node.tasks.perform import drive
 
 NAMES = 10  # of tests or files in one sentence
 
@@ -62,6 +77,9 @@ class Tried(msgspec.Struct, frozen=True):
     comparison: Comparison | None = None
     left_out: tuple[str, ...] = ()
     diagnosis: str = ""
+    title: str = ""  # of the pull request
+    partial: bool = False  # Its merge would leave the issue open.
+    description: tuple[Section, ...] = ()
 
 
 def try_fix(
@@ -168,11 +186,12 @@ async def open_folder(fixing: Fixing, folder: Path, record: ErrorRecord) -> File
     await trio.to_thread.run_sync(pack_folder, folder, fixing.archive)
     job = read_facts(record)  # the user chose the folder, so it counts as the branch of the job
     head = Head(job.branch if job else "", "")
-    return await fixing.read_files(
+    files = await fixing.read_files(
         head,
         lambda path: trio.to_thread.run_sync(read_history, folder, path),
         lambda path: trio.to_thread.run_sync(read_date, folder, path),
     )
+    return files._replace(perform=partial(trio.to_thread.run_sync, answer_from_git, folder))
 
 
 async def download(fixing: Fixing, cli: Cli, head: Head | None = None) -> Files:
@@ -190,11 +209,12 @@ async def download(fixing: Fixing, cli: Cli, head: Head | None = None) -> Files:
         )
     head = head or await github.perform(ReadHead(fixing.repository))
     await github.download_archive(fixing.repository, head.sha, fixing.archive)
-    return await fixing.read_files(
+    files = await fixing.read_files(
         head,
         partial(github.read_history, fixing.repository, head.sha),
         partial(github.read_date, fixing.repository, head.sha),
     )
+    return files._replace(perform=github.perform)
 
 
 def print_suggestion(
@@ -217,10 +237,22 @@ async def check_or_hand_over(
     fixing: Fixing, record: ErrorRecord, files: Files, fix: Fix
 ) -> tuple[Fix, Checked]:
     """If the change of a fixer fails its check, the coding agent gets a turn."""
-    checked = await fixing.check(fix)
+    checked = await fixing.check(await _add_history(fix, fixing, files))
     if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
-        return second, await fixing.check(second)
+        return second, await fixing.check(await _add_history(second, fixing, files))
     return fix, checked
+
+
+async def _add_history(fix: Fix, fixing: Fixing, files: Files) -> Fix:
+    if fix.fixer != ENGINE or (read := files.perform) is None:
+        return fix
+
+    async def perform(call: Call[Any]) -> Any:
+        return call.work() if isinstance(call, Compute) else await read(call)
+
+    return await drive(
+        add_history(fix, History(fixing.repository, files.head.sha, SharedState())), perform
+    )
 
 
 async def attempt(
@@ -263,10 +295,25 @@ def present(fixing: Fixing, files: Files, fix: Fix, checked: Checked) -> Tried:
         fix.reason,
         checked.explanation,
         *describe_result(fix, checked),
+        restore(checked.proof.sentence) if checked.proof else "",
         *checked.notes,
         approval and f"It needs approval, because {approval}.",
     )
-    return Tried(Found(fix.fixer, diff), " ".join(filter(None, sentences)), approval)
+    fix = adopt_explanation(fix, checked, files.checkout.files)
+    description = (
+        *describe_change(fix, checked),
+        *describe_origin(fix, checked),
+        *(describe_check(fix, checked, fixing.extra) if checked.passed_after else ()),
+    )
+    reason = " ".join(filter(None, sentences))
+    return Tried(
+        Found(fix.fixer, diff),
+        reason,
+        approval,
+        title=redact_public(fix.title),
+        partial=not fix.closes,
+        description=tuple(map(remove_markdown, description)),
+    )
 
 
 def describe_result(fix: Fix, checked: Checked) -> Iterator[str]:
@@ -295,15 +342,17 @@ def describe_unchecked(fix: Fix) -> tuple[str, ...]:
 
 
 def tried_text(tried: Tried) -> str:
-    text = f"{tried.fix.fixer}: {tried.reason}" if tried.fix else f"No fix, because {tried.reason}."
-    diff = tried.fix.diff if tried.fix else ""
-    text, diagnosis = " ".join(text.split()), " ".join(tried.diagnosis.split())
-    text = escape_controls(text if diagnosis in text else f"{text} The engine's diagnosis: {diagnosis}")
-    if sys.stdout.isatty():
-        width = min(shutil.get_terminal_size().columns, 100)
-        text = textwrap.fill(text, width, break_on_hyphens=False, break_long_words=False)
-        diff = "\n".join(escape_controls(line.expandtabs()) for line in diff.splitlines())
-    return f"{text}\n\n{diff}".rstrip("\n")
+    if tried.fix is None:
+        reason, diagnosis = " ".join(tried.reason.split()), " ".join(tried.diagnosis.split())
+        more = [] if diagnosis in reason else [f"The engine's diagnosis: {diagnosis}"]
+        return "\n\n".join(map(wrap, [f"No fix, because {reason}.", *more]))
+    parts = [
+        wrap(f"{tried.fix.fixer}: {tried.title or tried.reason}"),
+        *map(write_section, tried.description),
+        tried.approval and wrap(f"It needs approval, because {tried.approval}."),
+        write_diff_for_terminal(tried.fix.diff),
+    ]
+    return "\n\n".join(filter(None, parts)).rstrip("\n")
 
 
 __getattr__ = serve_old_names(__name__, "write_diff")

@@ -89,3 +89,33 @@ def test_diagnosis_of_an_engine_that_declines_is_shown_once(tmp_path):
     text = try_engine(tmp_path, REPAIR.splitlines()[-1], AGGREGATOR_PULLS_CHECK="python3,-m,unittest")
     assert text.startswith("No fix")
     assert text.count("The rate was missing.") == 1
+
+
+@pytest.mark.long
+def test_task_for_a_clone_has_the_last_commit_of_the_failing_line(tmp_path):
+    (tmp_path / "rates.py").write_text("pass\n")
+    git = ["git", "-C", tmp_path, "-c", "user.name=writer", "-c", "user.email=writer@localhost"]
+    for arguments in (["init", "-q"], ["add", "."], ["commit", "-qm", "Add the rates"]):
+        subprocess.run([*git, *arguments], check=True)
+    quote = 'sed -n "/^# Commits/,\\$p" "$1" >"$TMPDIR/explanation"'
+    tried = json.loads(
+        run_engine(tmp_path, quote, "--json", files=FILES | {"rates.py": "pass\n"}).stdout
+    )
+    assert 'The commit "Add the rates" last changed line 1 of "rates.py".' in tried["diagnosis"]
+    assert "--- rates.py\n@@ -0,0 +1 @@\n+pass" in tried["diagnosis"]
+
+
+@pytest.mark.long
+def test_text_has_the_parts_of_the_draft_in_paragraphs(tmp_path):
+    explain = (
+        "printf 'Title: Add rate 7\\nCause: `RATES` lacks *7*.\\nPartial: 8 fails.' >$TMPDIR/explanation"
+    )
+    paragraphs = try_engine(tmp_path, REPAIR + explain).split("\n\n")
+    assert paragraphs[:3] == [
+        "engine: Add rate 7",
+        "Cause. `RATES` lacks *7*.",
+        "This fix is partial. 8 fails.",
+    ]
+    assert "    KeyError: 7" in paragraphs
+    assert paragraphs[-2].startswith("It needs approval, because it skips or removes")
+    assert paragraphs[-1].startswith("diff --git")

@@ -63,8 +63,9 @@ def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
     for pull, test in ((first, "test_empty.py"), (second, "test_greet.py")):
         before, _, after = pull["body"].partition("**passes**")
         assert pull["draft"]
-        assert f"FAILED {test}" in before
-        assert "2 passed" in after
+        assert f"Without the change, `{test}::" in before
+        assert "The model `openai/" in before
+        assert after.startswith(", and so does 1 other test.")
     assert "LITELLM_LOCAL_MODEL_COST_MAP=True" in requests[1]
     assert issue["title"] in requests[-1]
     assert KEY not in "".join(requests)

@@ -275,7 +275,7 @@ class Pulls(Struct, frozen=True):
     model_url: Annotated[
         str,
         Meta(pattern=r"^(https?://[!-?A-~]+)?\Z"),
-        'URL of a compatible server for `model`, such as "http://localhost:8000/v1", without credentials.',
+        'URL of a server for `model`, without credentials, such as "http://localhost:8000/v1" for `openai/NAME`.',
     ] = ""
     fallback_model: Annotated[ModelName, "Model that takes over if `model` fails."] = ""
     cost_per_attempt: Annotated[Dollars, "US dollars after which an attempt of `model` stops."] = 1.0

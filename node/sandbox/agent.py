@@ -6,6 +6,7 @@ It leaves the agent's diagnosis in `$TMPDIR/explanation`, and the cost in `$TMPD
 With `--try` in place of the file, it only asks each model for one tool call: see `try_model`.
 """
 
+import contextlib
 import logging
 import math
 import os
@@ -16,12 +17,17 @@ import signal
 import sys
 import time
 from dataclasses import dataclass
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
 STEPS = 50  # of a model without a price
 SECONDS = 18 * 60  # the sandbox must have time left for two runs of the tests
+WAITS = 10  # One request obeys `retry-after` this often. After that, the fallback model gets its turn.
+TRIAL_WAIT = (
+    60  # A person waits for `doctor --model`, so it obeys `retry-after` for only this many seconds.
+)
 COMMAND_SECONDS = 300
 GRACE = 30  # seconds after the end, for an answer that is on its way
 SHORTEST_KEY = 8  # characters; a shorter one is a placeholder
@@ -31,8 +37,12 @@ HOSTS = {"anthropic": "api.anthropic.com", "openai": "api.openai.com"}
 REMEDIES = {  # by the status of the answer
     401: "check its key",
     403: "check the rights of its key",
-    404: "check its name, and the path of pulls.model_url, such as /v1",
+    404: "check its name",
     429: "check the limits and the credit of its key",
+}
+URL_REMEDIES = {  # These replace the remedy for 404 if the operator has named a server.
+    "anthropic": "check its name, and that pulls.model_url has no /v1 at its end",
+    "openai": "check its name, and the path of pulls.model_url, which usually ends in /v1",
 }
 VARIABLES = {
     "LITELLM_LOCAL_MODEL_COST_MAP": "True",  # or else LiteLLM downloads its prices
@@ -52,15 +62,26 @@ class Model(NamedTuple):
     tokens: str = "8192"  # of one answer
 
     @property
+    def provider(self) -> str:
+        return self.name.partition("/")[0]
+
+    @property
     def place(self) -> str:
         """An issue may quote it, so it has neither the password nor the path of the address."""
-        host = urlsplit(self.url).netloc.rpartition("@")[2] or HOSTS.get(self.name.partition("/")[0])
+        host = urlsplit(self.url).netloc.rpartition("@")[2] or HOSTS.get(self.provider)
         return f"{self.name} at {host}" if host else self.name
 
 
 class Trouble(NamedTuple):
     found: str  # begins with the name of the model
     remedy: str = ""
+
+
+class _GiveUp(Exception):
+    """The model's turn ends at once, because another request would get the same answer."""
+
+    def __init__(self, trouble: Trouble) -> None:
+        self.trouble = trouble
 
 
 @dataclass
@@ -76,13 +97,15 @@ class Meter:
     is_cut_off: bool = False  # its last answer
     is_waiting: bool = False  # for an answer
     failure: Exception | None = None  # of the last request
+    wait_until: float = math.inf  # A provider's `retry-after` is not obeyed beyond this time.
 
     def count(self, response, model: Model) -> float | None:
         """The dollars for one answer; None: unknown."""
         cost = find_cost(response, model)
         self.dollars += cost or 0.0
         self.is_exact &= cost is not None
-        self.words = (response.choices[0].message.content or "").strip() or self.words
+        message = response.choices[0].message
+        self.words = (message.content or getattr(message, "refusal", "") or "").strip() or self.words
         self.answers += 1
         self.is_waiting = False
         self.is_cut_off = response.choices[0].finish_reason == "length"
@@ -132,6 +155,7 @@ def try_model(model: Model) -> None:
     meter, end = Meter(), time.monotonic() + SECONDS
     client = build_agent(model, meter, 0, end).model
     began = time.monotonic()
+    meter.wait_until = began + TRIAL_WAIT
     try:
         client.query([{"role": "user", "content": TRIAL}])
     except FormatError:
@@ -165,7 +189,6 @@ def write_results(meter: Meter, author: str, is_finished: bool) -> None:
 
 
 def find_cost(response, model: Model) -> float | None:
-    """With the operator's price, cached tokens count as any other input."""
     import litellm
 
     usage = getattr(response, "usage", None)
@@ -173,11 +196,31 @@ def find_cost(response, model: Model) -> float | None:
         return None
     if model.price:
         of_input, of_output = map(float, model.price.split(","))
-        return (usage.prompt_tokens * of_input + usage.completion_tokens * of_output) / 1e6
+        return (_weigh_input(usage, model) * of_input + usage.completion_tokens * of_output) / 1e6
     try:
         return litellm.completion_cost(response, model=model.name) or None  # an unknown Claude gives 0
     except Exception:
         return None
+
+
+def _weigh_input(usage, model: Model) -> float:
+    """The number of ordinary input tokens that cost as much as this input, of which a part may be cached."""
+    read = getattr(usage.prompt_tokens_details, "cached_tokens", 0) or 0
+    written = getattr(usage, "cache_creation_input_tokens", 0) or 0
+    # Reading the cache costs a tenth at Anthropic, and at most half at OpenAI. Writing it costs a quarter more.
+    share = 0.1 if model.provider == "anthropic" else 0.5
+    facts = _look_up(model)
+    if facts.get("input_cost_per_token") and facts.get("cache_read_input_token_cost"):
+        share = facts["cache_read_input_token_cost"] / facts["input_cost_per_token"]
+    return max(0, usage.prompt_tokens - read - written) + share * read + 1.25 * written
+
+
+def _look_up(model: Model) -> dict:
+    """The model's entry in LiteLLM's table, which is empty for an unknown model."""
+    import litellm
+
+    table = litellm.model_cost
+    return table.get(model.name) or table.get(model.name.partition("/")[2], {})
 
 
 def build_agent(model: Model, meter: Meter, dollars: float, end: float):
@@ -198,6 +241,10 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
 
     def count_answer(response):
         cost = meter.count(response, model)
+        # LiteLLM also calls Anthropic's `refusal` a content filter.
+        choice = response.choices[0]
+        if choice.finish_reason == "content_filter" or getattr(choice.message, "refusal", None):
+            raise _GiveUp(_explain_refusal(model))
         if not cost:
             agent.config.step_limit = STEPS
         return {"cost": cost or 0.0}
@@ -208,13 +255,16 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
         "api_key": model.api_key or None,
         "api_base": model.url or None,
         "timeout": SECONDS + 2 * GRACE,  # `limit_time` comes first
+        "max_retries": 0,  # OpenAI's client would wait for `retry-after` within the time for an answer.
         # OpenAI refuses the older name for its newer models, and some other servers ignore the newer name.
         "max_tokens" if model.url else "max_completion_tokens": limit_tokens(model),
     }
     config["model"]["model_kwargs"] |= access
     client = get_model(model.name, config["model"])
     client._calculate_cost = count_answer  # it gets every answer, also one without a tool call
+    client.abort_exceptions = [*client.abort_exceptions, _GiveUp, litellm.ContentPolicyViolationError]
     limit_time(client, model, meter, end)
+    _obey_retry_after(client, model, meter, end)
     seconds = max(1, int(end - time.monotonic()))
     limits = {"cost_limit": dollars, "step_limit": 0, "wall_time_limit_seconds": seconds}
     agent = DefaultAgent(client, Bash(**config["environment"]), **config["agent"] | limits)
@@ -223,18 +273,13 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
 
 def limit_tokens(model: Model) -> int:
     """A provider refuses a limit that is higher than the model's own."""
-    import litellm
-
-    facts = litellm.model_cost.get(model.name) or litellm.model_cost.get(
-        model.name.partition("/")[2], {}
-    )
-    return min(int(model.tokens), facts.get("max_output_tokens") or sys.maxsize)
+    return min(int(model.tokens), _look_up(model).get("max_output_tokens") or sys.maxsize)
 
 
 def limit_time(client, model: Model, meter: Meter, end: float) -> None:
     """Let `client.query` raise `KeyboardInterrupt` if its answer is late.
 
-    LiteLLM's timeout cannot do that: it begins again with each byte, and with each of up to twelve requests.
+    LiteLLM's timeout cannot do that: it begins again with each byte, and with each of up to four requests.
     """
     send, query = client._query, client.query
 
@@ -271,6 +316,46 @@ def limit_time(client, model: Model, meter: Meter, end: float) -> None:
     client._query, client.query = send_once, query_twice
 
 
+def _obey_retry_after(client, model: Model, meter: Meter, end: float) -> None:
+    """Wait as long as the provider asks. The time for the answer begins again after the wait."""
+    send = client._query
+
+    def send_patiently(messages):
+        waits = 0
+        while True:
+            try:
+                return send(messages)
+            except Exception as error:
+                seconds = _read_retry_after(error)
+                if seconds is None:
+                    raise
+                if waits == WAITS or time.monotonic() + seconds >= min(end, meter.wait_until):
+                    found, remedy = explain_failure(model, error)
+                    found += f" (it asks to wait {'another ' if waits else ''}{seconds:,.0f} s)"
+                    raise _GiveUp(Trouble(found, remedy)) from None
+            waits += 1
+            set_alarm(end + GRACE)
+            time.sleep(seconds)
+            meter.failure = None
+            set_alarm(min(time.monotonic() + float(model.timeout), end + GRACE))
+
+    client._query = send_patiently
+
+
+def _read_retry_after(error: Exception) -> float | None:
+    """The seconds that a busy provider asks us to wait, at least one. None means that it does not ask."""
+    status = getattr(error, "status_code", 0) or 0
+    if status != 429 and status < 500:
+        return None
+    headers = getattr(error, "litellm_response_headers", None) or {}
+    for name, unit in (("retry-after-ms", 0.001), ("retry-after", 1)):
+        with contextlib.suppress(ValueError):
+            return max(1, float(headers.get(name, "")) * unit)
+    with contextlib.suppress(ValueError):
+        return max(1, parsedate_to_datetime(headers.get("retry-after", "")).timestamp() - time.time())
+    return None
+
+
 def set_alarm(moment: float) -> None:
     # The agent looks at the time only between steps, and retries a request after most other exceptions.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
@@ -284,6 +369,8 @@ def run_model(agent, task: str, model: Model, meter: Meter, end: float) -> Troub
         result = agent.run(task)
     except KeyboardInterrupt:
         meter.is_exact, result = False, {"exit_status": "TimeExceeded"}
+    except _GiveUp as stop:  # The provider has answered, so the cost is still known.
+        return stop.trouble
     except Exception as error:
         meter.is_exact = False
         return explain_failure(model, error)
@@ -330,7 +417,16 @@ def explain_answer(model: Model, meter: Meter) -> Trouble:
     return Trouble(found, "use a model that supports them, and turn them on in its server")
 
 
+def _explain_refusal(model: Model) -> Trouble:
+    found = f"{model.name} refused the task, or its provider's content filter did"
+    return Trouble(found, "fix this error by hand, or try another model")
+
+
 def explain_failure(model: Model, error: Exception) -> Trouble:
+    if isinstance(error, _GiveUp):
+        return error.trouble
+    if type(error).__name__ == "ContentPolicyViolationError":
+        return _explain_refusal(model)
     # LiteLLM calls a refused connection an internal error of the server. Only its causes tell them apart.
     cause: BaseException | None = error
     while cause:
@@ -341,7 +437,10 @@ def explain_failure(model: Model, error: Exception) -> Trouble:
         cause = cause.__context__
     text = str(error).partition(" You can permanently set")[0]  # that advice does not work here
     text = re.sub(r"litellm\.\w+: |\w+Error: |\w+Exception - ", "", " ".join(text.split()))
-    remedy = REMEDIES.get(getattr(error, "status_code", 0), "")
+    status = getattr(error, "status_code", 0)
+    remedy = REMEDIES.get(status, "")
+    if status == 404 and model.url:
+        remedy = URL_REMEDIES.get(model.provider, "check its name and pulls.model_url")
     if type(error).__name__ == "ContextWindowExceededError":
         remedy = "raise the server's context size, or use another model"
     if len(model.api_key) >= SHORTEST_KEY:  # before the cut leaves a part that the node cannot recognise

@@ -10,6 +10,7 @@ import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
+from typing import NamedTuple
 
 import pytest
 
@@ -27,6 +28,35 @@ UNKNOWN = "anthropic/claude-sonnet-99"
 FINISH = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 REFUSE, HANG, LOSE, CUT_OFF = object(), object(), object(), object()
 *INSTALL, PROGRAM, DOLLARS = agent_command(1.0)
+
+
+class Reply(NamedTuple):
+    """A step whose answer is sent exactly as it is written here."""
+
+    status: int
+    body: dict
+    headers: tuple = ()
+
+
+def reject(status, *headers, kind="rate_limit_error"):
+    error = {"type": kind, "code": kind, "message": kind}
+    return "", Reply(status, {"type": "error", "error": error}, headers)
+
+
+def answer_as_openai(finish_reason="tool_calls", cached=0, **message):
+    call = {"name": "bash", "arguments": json.dumps({"command": FINISH})}
+    message = message or {"tool_calls": [{"id": "c", "type": "function", "function": call}]}
+    choice = {"index": 0, "finish_reason": finish_reason, "message": {"role": "assistant", **message}}
+    usage = {"prompt_tokens": 100_000, "completion_tokens": 0, "total_tokens": 100_000}
+    usage["prompt_tokens_details"] = {"cached_tokens": cached}
+    return "", Reply(200, {"model": "local", "choices": [choice], "usage": usage})
+
+
+def answer_as_anthropic(stop_reason, **usage):
+    call = {"type": "tool_use", "id": "c", "name": "bash", "input": {"command": FINISH}}
+    content = [call] if stop_reason == "tool_use" else []
+    usage = {"input_tokens": 100_000, "output_tokens": 0, **usage}
+    return "", Reply(200, {"model": "m", "content": content, "stop_reason": stop_reason, "usage": usage})
 
 
 @pytest.fixture(scope="module")
@@ -56,6 +86,13 @@ def attempt(installed, tmp_path):
                     os.kill(int((tmp_path / "pid").read_text()), signal.SIGALRM)
                 if command in (HANG, LOSE):
                     ended.wait()
+                    return
+                if isinstance(command, Reply):
+                    self.send_response(command.status)
+                    for name, value in (("Content-Type", "application/json"), *command.headers):
+                        self.send_header(name, value)
+                    self.end_headers()
+                    self.wfile.write(json.dumps(command.body).encode())
                     return
                 if command is REFUSE:
                     self.send_error(401)
@@ -207,3 +244,48 @@ def test_trial_asks_each_model_once_within_its_own_limit_and_runs_no_command(att
     ]
     assert [each["max_tokens"] < 1_000_000 for each in done.requests] == [True, False]
     assert not (tmp_path / "ran").exists()
+
+
+LOCAL = "openai/local"
+
+
+def test_agent_obeys_retry_after_more_often_than_it_retries_and_cached_input_is_cheaper(attempt):
+    waits = [reject(status, ("retry-after", "1")) for status in (429, 529, 503)]
+    waits.append(reject(429, ("retry-after-ms", "10"), ("retry-after", "9999")))
+    waits.append(reject(429, ("retry-after", "Wed, 21 Oct 2015 07:28:00 GMT")))
+    cache = {"cache_read_input_tokens": 1_000_000, "cache_creation_input_tokens": 40_000}
+    done = attempt(*waits, answer_as_anthropic("tool_use", **cache), models=[(UNKNOWN, "2,10")])
+    assert (done.gave_up, done.steps, done.cents) == ("", 6, "50")
+
+
+def test_wait_does_not_count_against_the_time_for_an_answer(attempt):
+    steps = reject(429, ("retry-after", "21")), answer_as_openai(cached=80_000)
+    done = attempt(*steps, models=[(LOCAL, "10,10")], timeout=20)
+    assert (done.gave_up, done.steps, done.cents) == ("", 2, "60")
+
+
+def test_wait_beyond_the_end_of_the_attempt_hands_over_to_the_fallback(attempt):
+    done = attempt(*[reject(429, ("retry-after", "3600"))] * 2, models=[(EXAMPLE, ""), (LOCAL, "")])
+    assert (done.steps, done.cents) == (2, "0")
+    assert done.gave_up.count("(it asks to wait 3,600 s)") == 2
+
+
+def test_refusal_is_reported_and_paid_once(attempt):
+    steps = answer_as_anthropic("refusal"), answer_as_openai("stop", refusal="I cannot help.")
+    done = attempt(*steps, models=[(EXAMPLE, "1,1"), (LOCAL, "1,1")])
+    assert (done.steps, done.cents, done.gave_up.count("refused the task")) == (2, "20", 2)
+    assert done.explanation.startswith("I cannot help.")
+
+
+def test_content_filter_counts_as_a_refusal(attempt):
+    steps = answer_as_openai("content_filter", content=""), reject(400, kind="content_policy_violation")
+    done = attempt(*steps, models=[(LOCAL, "")] * 2, task="--try")
+    assert done.steps == 2
+    assert ["refused the task" in each.found for each in done.findings] == [True, True]
+
+
+def test_advice_about_the_path_of_a_server_fits_its_provider(attempt):
+    steps = [reject(404, kind="not_found_error")] * 2
+    anthropic, openai = attempt(*steps, models=[(EXAMPLE, ""), (LOCAL, "")], task="--try").findings
+    assert "has no /v1" in anthropic.mend
+    assert "usually ends in /v1" in openai.mend

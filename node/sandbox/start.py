@@ -184,6 +184,7 @@ def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list
     made = ["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"]
     made += [] if network else ["--unshare-net"]
     made += ["--hostname", "sandbox", "--die-with-parent", "--new-session", "--clearenv"]
+    made += _keep_library_path()
     for path in ("/bin", "/sbin", "/lib", "/lib64"):
         made += ["--symlink", os.readlink(path), path] if os.path.islink(path) else []
     folders = [path for path in ("/usr", "/bin", "/sbin", "/lib", "/lib64") if not os.path.islink(path)]
@@ -208,6 +209,17 @@ def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list
     if os.geteuid() == 0:
         return [*made, "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]
     return [*made, "--unshare-user"]
+
+
+def _keep_library_path() -> list[str]:
+    """The Python of actions/setup-python is built for another prefix than that of a self-hosted runner.
+
+    It finds its shared library only through this variable. Other directories in the variable stay outside.
+    """
+    own = f"{sys.base_prefix}/lib"
+    listed = filter(None, os.environ.get("LD_LIBRARY_PATH", "").split(":"))
+    is_listed = os.path.realpath(own) in map(os.path.realpath, listed)
+    return ["--setenv", "LD_LIBRARY_PATH", own] if is_listed else []
 
 
 def show_time_zone() -> list[str]:

@@ -51,7 +51,10 @@ _PREPARATION = re.compile(
     r"(?:mkdir|cp|touch|chmod)(?: [^\s/~]\S*)+$|setup\.py (?:develop|install|build_ext)|prisma generate"
     r"|\S*manage\.py (?:migrate|collectstatic)|maturin develop|tox .*--notest|nox .*--install-only"
     r"|(?:poetry|uv|pdm) export |pipenv requirements |(?:uv pip |pip-)compile |echo .*> ?\.env[\w.]*$"
+    r"|git config --global (?:user|init|protocol)\."
 )
+# With these options, an installer does not even print why it failed.
+_SILENCING = re.compile(r" (?:--silent|-s|-qq+|--(?:loglevel|reporter)[ =]silent)(?= |$)")
 
 
 def _words(choices: str) -> re.Pattern[str]:
@@ -74,6 +77,7 @@ _ADAPTATIONS = (
     (r"^pipx run ", "uvx "),
     (r"^python3? -I?m (?=(?:uv|poetry|pdm|pipenv) )", ""),
     (r"^(uvx?(?: (?!pytest)\S+)*?) (?:--python[ =]|-p )\S+", r"\1"),
+    (r"^(poetry install\b.*?) (?:-q|--quiet)(?= |$)", r"\1"),
     (r"(pip3? (?:install|sync)\b.*?) --(?:user|system)(?= |$)", r"\1"),
     (r"(pip3? install\b.*?)(?<! -e)(?<!--editable) (['\"]?\.(?:\[[^\]]*\])?['\"]?)(?= |$)", r"\1 -e \2"),
     (r"(test\b.*?) (?:-x|--exitfirst|--failfast|--maxfail[ =]\d+)(?= |$)", r"\1"),
@@ -123,6 +127,8 @@ def adapt(command: str) -> str:
     """The command as it runs in the sandbox."""
     for pattern, replacement in _ADAPTATIONS:
         command = re.sub(pattern, replacement, command)
+    if _PACKAGES.match(_WRAPPERS.sub("", command, count=1)):
+        command = _SILENCING.sub("", command)
     return command if _PREPARATION.match(command) else _REDIRECTION.sub("", command)
 
 

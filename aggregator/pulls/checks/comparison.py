@@ -18,7 +18,10 @@ TEST_PATH = re.compile(
 _TEST_CODE = re.compile(r"\bdef test|\b(?:it|test)(?:\.\w+)?\(")
 _NO_TESTS = re.compile(r"(?i)no tests? (?:ran|found|files found)|Ran 0 tests")
 _PROBLEM = re.compile(r"(?i)error|not found|no such|no module|cannot|could not|missing|fail")
-_NOISE = re.compile(r"complete log of this run|^note:|^hint:|^make.*Error \d|^npm (?:error|ERR!)$")
+_NOISE = re.compile(
+    r"complete log of this run|^note:|^hint:|^make.*Error \d"
+    r"|^npm (?:error|ERR!)(?:$| code | errno | syscall | notarget (?:In most cases|a package version))"
+)
 _FAILED = re.compile(r"\bFAIL|\bnot ok\b|✖")
 _SAYS_NOTHING = re.compile(r"(?i)(?:error|\W)*")
 _REPEAT = re.compile(r" \(\d+\)$")

@@ -55,11 +55,12 @@ def guess_checks(files: Mapping[str, str], path: str = "") -> Iterator[str]:
     """Scripts for the shell, the most likely first. `path`: the file that raised the error."""
     folder = find_folder(files, path)
     own = {name.removeprefix(folder): text for name, text in files.items() if name.startswith(folder)}
+    versions = read_versions(folder, files)
     for line in _guess_lines(own, path):
+        if versions.get("yarn", "1").partition(".")[0] != "1":  # Yarn 2 refuses this option.
+            line = line.replace("yarn install --frozen-lockfile", "yarn install")
         used = f"{line}\n{own['Makefile']}" if line == "make test" else line
-        tools = prepare_tools(
-            used.partition("pip install -q ")[0] or "pip", read_versions(folder, files)
-        )
+        tools = prepare_tools(used.partition("pip install -q ")[0] or "pip", versions)
         yield "\n".join([*tools, *([f"cd {quote('./' + folder)}"] if folder else []), line])
 
 

@@ -34,6 +34,7 @@ _LEFT_OUT = re.compile(
 )
 _SEPARATORS = {
     "PYTHONPATH": ":",
+    "LD_LIBRARY_PATH": ":",
     "PYTEST_ADDOPTS": " ",
     "NODE_OPTIONS": " ",
 }  # the sandbox may set them, too

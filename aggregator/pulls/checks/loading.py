@@ -133,7 +133,7 @@ def load_node(path: str, folder: str, package: str) -> Load:
     node, setup = f"FILE={quote(path.removeprefix(folder))} node", ()
     if path.endswith((".ts", ".mts", ".cts", ".tsx", ".jsx")):
         node += f" --import {_TSX}/node_modules/tsx/dist/loader.mjs"
-        setup = (script("", f"npm install --silent --no-audit --no-fund --prefix {_TSX} tsx@4"),)
+        setup = (script("", f"npm install --loglevel=error --no-audit --no-fund --prefix {_TSX} tsx@4"),)
     return Load(path, package, script(folder, f"{node} -e {quote(_IMPORT)}"), setup)
 
 

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from shlex import join
+from shlex import join, quote
 
 VENV = 'python3 -m venv "$TMPDIR/tests"\n. "$TMPDIR/tests/bin/activate"'
 # They get an environment of their own, because they remove packages from that of the tests.
@@ -58,19 +58,34 @@ def prepare_tools(script: str, versions: Mapping[str, str]) -> Iterator[str]:
     if managers or _TOOLS_PIP in script:
         yield 'python3 -m venv "$TMPDIR/tools"'
         if managers:
-            yield f"{_TOOLS_PIP} install -q {join(managers)}"
+            yield _name_on_failure(f"{_TOOLS_PIP} install -q {join(managers)}", *managers)
         yield 'export PATH="$VIRTUAL_ENV/bin:$TMPDIR/tools/bin:$PATH"'
     for name in _RUNNERS:
         if name in used and not re.search(rf"(?:pip3? install|uvx|uv run) .{{0,200}}\b{name}\b", script):
-            yield f"pip install -q {join([pin(name)])}"
+            yield _name_on_failure(f"pip install -q {join([pin(name)])}", pin(name))
     yield from (f"export {line}" for name, line in _SETTINGS.items() if name in used)
     if NODE.search(script):
         yield 'export CI=true npm_config_prefix="$TMPDIR/node" PATH="$TMPDIR/node/bin:$PATH"'
     for name in NODE_MANAGERS:
         if name in used:
             version = versions.get(name, "latest")
-            package = "@yarnpkg/cli-dist" if name == "yarn" and version[0] in "23456789" else name
-            yield f"npm install --global --silent {package}@{version}"
+            install = f"npm install --global --loglevel=error {_choose_package(name, version)}"
+            yield _name_on_failure(install, f"{name}@{version}")
+
+
+def _name_on_failure(install: str, *tools: str) -> str:
+    """An installer that cannot reach its registry may not say what it was installing."""
+    message = quote(f"cannot install {', '.join(tools)}")
+    return f"{install} || {{ echo {message}; exit 1; }}"
+
+
+def _choose_package(tool: str, version: str) -> str:
+    """The npm package that contains this version of a package manager."""
+    major = version.partition(".")[0]
+    if tool != "yarn" or major in ("0", "1", "latest"):
+        return f"{tool}@{version}"
+    # Most releases of Yarn 2 were never published on npm, so its last release stands in for all of them.
+    return "yarn@2.4.3" if major == "2" else f"@yarnpkg/cli-dist@{version}"
 
 
 def read_versions(folder: str, files: Mapping[str, str]) -> dict[str, str]:
@@ -80,4 +95,7 @@ def read_versions(folder: str, files: Mapping[str, str]) -> dict[str, str]:
         return {named[1]: named[2]}
     if lock := re.match(r"lockfileVersion: '?([569])", files.get(f"{folder}pnpm-lock.yaml", "")):
         return {"pnpm": {"5": "7", "6": "8", "9": "10"}[lock[1]]}
-    return {"yarn": "4"} if "\n__metadata:" in files.get(f"{folder}yarn.lock", "") else {}
+    # A newer Yarn would convert the lock file, which an installation in CI refuses to do.
+    if lock := re.search(r"(?m)^__metadata:\s+version: (\d+)", files.get(f"{folder}yarn.lock", "")):
+        return {"yarn": {"4": "2", "5": "3", "6": "3"}.get(lock[1], "4")}
+    return {}

@@ -18,6 +18,11 @@ _UNUSUAL = re.compile(
     r"(?i)e2e|end.to.end|integration|browser|playwright|cypress|bench|nightly|downstream|smoke|fuzz|gpu|wheel"
     r"|pypy|graal|-dev\b|3\.\d+t\b|\bdocs?\b|lint"
 )
+# A job with such a name runs a special suite, to which a fix rarely adds its test.
+_SPECIAL_SUITE = re.compile(
+    rf"{_UNUSUAL.pattern}|regression|visual|acceptance|selenium|puppeteer|conformance|performance|stress"
+)
+_MAIN_SUITE = re.compile(r"(?i)(?:run[-_ ])?(?:tests?|unit(?:[-_ ]?tests?)?)")
 _SERVERS = "redis|valkey|postgres|mysql|mariadb|mongo|rabbitmq|memcached|elasticsearch"
 _SERVICE_ACTION = re.compile(f"(?i){_SERVERS}|compose-action")
 _SERVICE_COMMAND = re.compile(
@@ -111,9 +116,11 @@ def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Itera
                 drawbacks = (
                     not any(wanted.path.startswith(line.folder) for line in tests),
                     are_vague,
-                    bool(_UNUSUAL.search(name)) or is_shipping or not is_regular,
+                    bool(_SPECIAL_SUITE.search(name)) or is_shipping or not is_regular,
                     "container" in job,
                     not any(line.folder and wanted.path.startswith(line.folder) for line in tests),
+                    all(_SPECIAL_SUITE.search(line.command.partition(" -")[0]) for line in tests),
+                    not any(_MAIN_SUITE.fullmatch(str(each)) for each in (key, job.get("name"))),
                     "test" not in name.removeprefix(path).lower(),
                 )
                 yield Candidate(run, (path, key), has_failed, drawbacks, _has_services(job), is_doubtful)

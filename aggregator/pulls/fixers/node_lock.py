@@ -11,7 +11,7 @@ from aggregator.pulls.fix import folders_above, run_in, script
 LOCKS = ("package-lock.json", "pnpm-lock.yaml", "yarn.lock")
 OTHER_LOCKS = ("npm-shrinkwrap.json", "bun.lock", "bun.lockb")
 _PNPM = {"5": "pnpm@7", "6": "pnpm@8"}  # by the version of the lock file
-_QUIET = ("--silent", "--no-audit", "--no-fund")
+_QUIET = ("--loglevel=error", "--no-audit", "--no-fund")
 # pnpm 9 and 10 share a format. Only 10 writes these, or reads settings from pnpm-workspace.yaml.
 _PNPM_10 = re.compile(r"Checksum: sha256-|hash[:=] ?[0-9a-f]{64}|(?:only|ignored)BuiltDependencies")
 _WORKSPACE_SETTING = re.compile(r"^(?!packages:|catalogs?:)\w+:", re.MULTILINE)

@@ -5,6 +5,7 @@ const path = require("path");
 const RESULTS = path.join(__dirname, "results");
 const JEST = /\/(jest(-cli)?\/bin\/jest|(react-scripts|craco(\/dist)?)\/scripts\/test)\.js$/;
 const VITEST = /\/vitest\/vitest\.mjs$/;
+const YARN = /\/yarn(pkg|-[\w.-]+)?(\.c?js)?$/;
 
 const nameFile = (file) => path.relative(path.join(__dirname, "../repository"), file);
 const classify = (message) => (/^(AssertionError|Error: (expect|Snapshot))/.test(message) ? "failed" : "error");
@@ -81,6 +82,14 @@ function addOptions(...options) {
   process.env.AGGREGATOR_TESTING = "1";
 }
 
+// A script may replace NODE_OPTIONS, and Yarn starts the script's programs with `process.execPath` instead of
+// the `node` in PATH. So that path must load this file, too.
+function wrapExecPath() {
+  const wrapper = path.join(__dirname, `node-${process.pid}`);
+  fs.writeFileSync(wrapper, `#!/bin/sh\nexec '${process.execPath}' '--require=${__filename}' "$@"\n`, { mode: 0o755 });
+  process.execPath = wrapper;
+}
+
 function findProgram() {
   try {
     return require.resolve(process.argv[1]);
@@ -91,6 +100,7 @@ function findProgram() {
 
 if (!process.env.AGGREGATOR_TESTING && fs.existsSync(RESULTS)) {
   const program = findProgram();
+  if (YARN.test(program)) wrapExecPath();
   if (JEST.test(program)) addOptions("--no-bail", `--testResultsProcessor=${__filename}`);
   if (VITEST.test(program)) addOptions("--bail=0", "--reporter=default", `--reporter=${__filename}`);
 }

@@ -31,6 +31,8 @@ from node.sandbox.inside.tools import (
 # The authorities that this machine trusts, on Debian and on Fedora. Pip, npm and requests have lists of their own.
 TRUSTED = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 TRUST_VARIABLES = ("SSL_CERT_FILE", "PIP_CERT", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS")
+# Tests that commit in a repository of their own need an identity. They can still set another one.
+GIT_CONFIG = "[user]\nname = sandbox\nemail = sandbox@localhost\n"
 CHANGED_FILES = 1000
 CHANGED_BYTES = 8 * 1024**2
 
@@ -52,6 +54,7 @@ class Copy:
         self.code, home, temporary = (str(self.root / each) for each in ("repository", "home", "tmp"))
         for folder in (self.code, home, temporary):
             os.makedirs(folder)
+        Path(home, ".gitconfig").write_text(GIT_CONFIG)
         self.environment: dict[str, str] = {
             "PATH": search_path(job),
             "LANG": "C.UTF-8",
@@ -68,6 +71,8 @@ class Copy:
             **{name: path for path in filter(os.path.exists, TRUSTED) for name in TRUST_VARIABLES},
             **job["environment"],
         }
+        if libraries := os.environ.get("LD_LIBRARY_PATH"):  # The sandbox's Python needs it to start.
+            self.environment.setdefault("LD_LIBRARY_PATH", libraries)
         headers = unpack(self.archive, self.code)
         write_changes(self.code, changes)
         commit_files(self.code, headers.get(job["tag_header"], ""), self.environment)
@@ -99,9 +104,8 @@ class Copy:
 
     def load(self, command: list[str]) -> dict[str, Any]:
         """Load the file that crashed, without the operator's variables."""
-        environment = {
-            name: self.environment[name] for name in ("PATH", "LANG", "USER", "HOME", "TMPDIR")
-        }
+        names = ("PATH", "LANG", "USER", "HOME", "TMPDIR", "LD_LIBRARY_PATH")
+        environment = {name: self.environment[name] for name in names if name in self.environment}
         return {
             "run": Shell(self.code, environment, self.memory, LOAD_SECONDS, offline=True).run([command])
         }

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from aggregator.pulls.checks.judge import why_wrong
+from aggregator.pulls.checks.suggest import suggest_check
 from aggregator.pulls.fix import Comparison, use_environment
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROVE, REPAIR
@@ -78,3 +79,28 @@ async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
     assert checked.comparison == Comparison(
         ("b.test.js > new",), (), ("a.test.js > red",), ("a.test.js > cart > lost",)
     )
+
+
+@pytest.mark.parametrize("yarn", ["1.22.22", "2.4.3"])
+async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn):
+    manifest = {
+        "packageManager": f"yarn@{yarn}",
+        "scripts": {"test": "NODE_OPTIONS=--no-warnings jest"},
+        "devDependencies": {"jest": "29.7.0"},
+    }
+    files = {"package.json": json.dumps(manifest), "a.test.js": "test('green', () => {})"}
+    tools = suggest_check(files | {"yarn.lock": ""}).rpartition("\n")[0]
+    check = f"""{tools}
+        export YARN_NODE_LINKER=node-modules YARN_ENABLE_IMMUTABLE_INSTALLS=false
+        registry=$(npm config get registry); export YARN_NPM_REGISTRY_SERVER="${{registry%/}}"
+        yarn install; yarn test"""
+    checked = await check_fix(plan(check, edit=()), files)
+    assert (checked.cannot_run, checked.tests_run) == ("", 1)
+
+
+async def test_tool_that_cannot_be_installed_is_named_with_the_words_of_its_installer():
+    manifest = {"packageManager": "yarn@3.99.0", "scripts": {"test": "jest"}}
+    files = {"package.json": json.dumps(manifest), "yarn.lock": ""}
+    checked = await check_fix(plan(suggest_check(files)), files)
+    assert "No matching version found for @yarnpkg/cli-dist@3.99.0" in checked.cannot_run
+    assert "cannot install yarn@3.99.0" in checked.cannot_run

@@ -487,6 +487,20 @@ async def test_unit_of_systemd_is_used_where_it_listens(
         await systemd.stderr.aclose()
 
 
+async def test_programs_can_commit_in_a_new_repository(tmp_path: Path) -> None:
+    lines = 'cd "$TMPDIR"', "git init -q 2>/dev/null", "git commit -qm Test --allow-empty"
+    assert (await run(repository(tmp_path), *lines, "git log --format=%an")).output == "sandbox"
+
+
+async def test_only_the_library_path_of_the_own_python_is_kept(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    own = f"{sys.base_prefix}/lib"
+    for listed, kept in ((f"/opt/private:{own}", own), ("/opt/private", "none")):
+        monkeypatch.setenv("LD_LIBRARY_PATH", listed)
+        assert (await run(repository(tmp_path), 'echo "${LD_LIBRARY_PATH-none}"')).output == kept
+
+
 def test_both_sandboxes_show_the_same_files_of_etc() -> None:
     unit = (ROOT / "systemd" / "error-aggregator-sandbox@.service").read_text()
     assert re.findall(r"-/etc/(\S+)", unit) == list(start.ETC)

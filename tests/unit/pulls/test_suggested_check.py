@@ -237,3 +237,48 @@ def test_poetry_stays_out_of_the_environment_of_the_tests():
         "poetry-core uvloop -r poetry.txt": ["pip install poetry-core uvloop -r poetry.txt"],
     }.items():
         assert commands(project(a=job(f"pip install {packages}", "pytest"))) == [*expected, "pytest"]
+
+
+def test_job_named_test_is_preferred_to_special_suites():
+    for key, name, line in [
+        ("regression", "Test regressions", "npm run test-regression"),
+        ("visual-tests", "", "npm run test:screens"),
+        ("test-types", "", "npm run test:tsd"),
+        ("tests", "", "npm run test:browser"),
+    ]:
+        assert commands(project(**{key: job(line, name=name), "test": job("npm test")})) == ["npm test"]
+
+
+def test_installers_of_a_workflow_may_say_why_they_fail():
+    for written, taken in [
+        ("npm ci --silent", "npm ci"),
+        ("pnpm -s install --reporter=silent", "pnpm install"),
+        ("poetry install -q", "poetry install"),
+        ("python -m pip install -qqq a", "python -m pip install a"),
+    ]:
+        assert commands(project(a=job(written, "jest --silent"))) == [taken, "jest --silent"]
+
+
+def test_git_identity_of_a_workflow_is_kept_but_not_its_credentials():
+    kept = "git config --global user.name 'A Tester'", "git config --global init.defaultBranch main"
+    steps = *kept, "git config --global credential.helper store", "pytest"
+    assert commands(project(a=job(*steps))) == [*kept, "pytest"]
+
+
+@pytest.mark.parametrize(
+    ("manager", "lock", "package"),
+    [
+        ("", "# yarn lockfile v1", "yarn@latest"),
+        ("yarn@1.22.22+sha512.0a", "", "yarn@1.22.22"),
+        ("yarn@2.3.3", "", "yarn@2.4.3"),
+        ("yarn@3.2.3", "", "@yarnpkg/cli-dist@3.2.3"),
+        ("", "__metadata:\n  version: 4", "yarn@2.4.3"),
+        ("", "# A comment\n\n__metadata:\n  version: 6", "@yarnpkg/cli-dist@3"),
+        ("", "# A comment\n\n__metadata:\n  version: 8", "@yarnpkg/cli-dist@4"),
+    ],
+)
+def test_yarn_comes_from_the_package_that_has_its_version(manager, lock, package):
+    manifest = json.dumps({"packageManager": manager, "scripts": {"test": "jest"}})
+    check = suggest_check({"package.json": manifest, "yarn.lock": lock})
+    assert f" {package} ||" in check
+    assert ("--frozen-lockfile" in check) is package.startswith(("yarn@1", "yarn@latest"))

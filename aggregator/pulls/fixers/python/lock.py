@@ -165,7 +165,7 @@ def _choose_uv(folder: str, files: Mapping[str, str]) -> str:
 def _use_poetry(lock: str, python: str, files: Mapping[str, str]) -> _Manager:
     """The version that wrote the lock file changes the least in it."""
     create = (f'{python} -m venv "$TMPDIR/venv"', _USE_VENV)
-    install = "poetry install --only main --no-root >/dev/null"
+    install = "poetry install --only main --no-root"
     if lock not in files:
         return _Manager((*use_environment("tools", "poetry"), *create, install))
     named, form = _POETRY_LOCK.match(files[lock]), re.search(r'lock-version = "([\d.]+)"', files[lock])

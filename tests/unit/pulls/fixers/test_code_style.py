@@ -86,7 +86,7 @@ REPAIRED: dict[str, tuple[str, Files, str]] = {
     "ESLint in a folder": (
         ESLINT,
         {f"web/{path}": text for path, text in {**NODE, "src/index.ts": ""}.items()},
-        "cd ./web/\nnpm ci --silent --no-audit --no-fund\nnpx --no-install eslint --fix -- src/index.ts",
+        "cd ./web/\nnpm ci --loglevel=error --no-audit --no-fund\nnpx --no-install eslint --fix -- src/index.ts",
     ),
 }
 

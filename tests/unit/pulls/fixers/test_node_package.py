@@ -51,7 +51,7 @@ REPAIRED: dict[str, tuple[ErrorRecord, Files, str, str]] = {
         not_required(),
         {**WORKER, "package-lock.json": LOCK},
         '-     "express": "^4.19.2"\n+     "express": "^4.19.2",\n+     "pino": "^10.4.0"\n',
-        "npm install --package-lock-only --ignore-scripts --lockfile-version=3 --silent --no-audit --no-fund",
+        "npm install --package-lock-only --ignore-scripts --lockfile-version=3 --loglevel=error --no-audit --no-fund",
     ),
     "TypeScript, compiled, exact versions, tabs": (
         not_imported("/app/dist/jobs/mail.js"),

@@ -99,6 +99,16 @@ class Reported(msgspec.Struct, frozen=True):
     commit: str = ""  # on which CI failed
 
 
+class Toolbox(msgspec.Struct, frozen=True):
+    """Programs for `Fix.edit` that are installed once, without the repository.
+
+    `build` packs them into the file `$TMPDIR/toolbox`. `edit` finds a copy there, unless the node cannot keep it.
+    """
+
+    build: Command
+    path: str  # The node keeps the archive in this file.
+
+
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
     """A proposal that is not checked yet.
 
@@ -128,6 +138,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     ] = ()  # versions that suit the project; commands find one of them in `$PYTHON`
     other_checks: tuple[Command, ...] = ()  # the first one that can run replaces a `check` that cannot
     reported: Reported = Reported()
+    toolbox: Toolbox | None = None
 
 
 class Comparison(msgspec.Struct, frozen=True):

@@ -1,7 +1,7 @@
 """Checks a fix where it can do no harm: without the node's files, its user and its environment.
 
 `start` opens a sandbox, of systemd or of bubblewrap. `runner` is the program that runs inside.
-`steps` tells it what to do, through a `connection`.
+`steps` tells it what to do, through a `connection`. `toolbox` keeps the coding agent's environment.
 
 This folder belongs to fixes, and stands apart because a unit starts `runner` by its name. Begin with `check`.
 """

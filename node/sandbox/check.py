@@ -6,10 +6,11 @@ import re
 import tarfile
 import tempfile
 import zlib
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 import trio
@@ -31,6 +32,7 @@ from aggregator.pulls.fix import (
     Fix,
     NoFix,
     Proof,
+    Toolbox,
     hash_blob,
     is_about_packages,
 )
@@ -41,6 +43,7 @@ from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
 from node.sandbox.connection import read_answer as read_answer
 from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, name_time_zone, open_sandbox
 from node.sandbox.steps import check_engine, check_fixer
+from node.sandbox.toolbox import open_toolbox
 from node.sandbox.workflows import why_invalid
 
 NAMES = 1000  # of tests or files in one list of a result
@@ -161,6 +164,32 @@ async def run_checks(
         raise SandboxError(f"the repository archive is larger than {MAX_ARCHIVE // MIB} MiB")
     checkout = await trio.to_thread.run_sync(read_checkout, archive) if fix.fixer == ENGINE else None
     extra = tuple(each for each in extra if each not in fix.check)
+    build = partial(_build_toolbox, environment=environment, network=network, limits=limits)
+    with trio.move_on_after(limits.seconds) as scope:
+        # The toolbox is finished before any program of the repository starts.
+        async with open_toolbox(fix.toolbox, build) as toolbox:
+            left = limits._replace(seconds=max(0, scope.deadline - trio.current_time()))
+            async with _connect(fix, archive, environment, network, left, toolbox) as sandbox:
+                if checkout is None:
+                    checked = replace(
+                        await check_fixer(sandbox, fix, extra), lacks_python=sandbox.lacks_python
+                    )
+                else:
+                    checked = await check_engine(sandbox, fix, extra, checkout)
+        return await trio.to_thread.run_sync(private, checked, environment)
+    raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
+
+
+@asynccontextmanager
+async def _connect(
+    fix: Fix,
+    archive: Path,
+    environment: Mapping[str, str],
+    network: bool,
+    limits: Limits,
+    toolbox: BinaryIO | None = None,
+) -> AsyncGenerator[Connection]:
+    """Open a sandbox, and send it the repository."""
     secrets = {name: value for name, value in environment.items() if name.startswith("AGENT_")}
     job = {
         "versions": fix.pythons,
@@ -172,26 +201,32 @@ async def run_checks(
         | {name: value for name, value in environment.items() if name not in secrets},
         "memory": limits.memory,
         "processes": limits.processes,
-        "size": size,
+        "size": (await trio.Path(archive).stat()).st_size,
         "forbidden_network": "" if network else os.readlink("/proc/self/ns/net"),
     }
-    with trio.move_on_after(limits.seconds):
-        try:
-            async with open_sandbox(network, limits) as stream:
-                sandbox = Connection(
-                    stream, secrets, partial(hide, environment=environment), limits.seconds
-                )
-                await sandbox.begin(job, archive)
-                if checkout is None:
-                    checked = replace(
-                        await check_fixer(sandbox, fix, extra), lacks_python=sandbox.lacks_python
-                    )
-                else:
-                    checked = await check_engine(sandbox, fix, extra, checkout)
-            return await trio.to_thread.run_sync(private, checked, environment)
-        except SandboxError as error:  # its text may quote the programs in the sandbox
-            raise SandboxError(redact(str(error), environment)) from None
-    raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
+    try:
+        async with open_sandbox(network, limits) as stream:
+            hide_secrets = partial(hide, environment=environment)
+            sandbox = Connection(stream, secrets, hide_secrets, limits.seconds, toolbox)
+            await sandbox.begin(job, archive)
+            yield sandbox
+    except SandboxError as error:  # its text may quote the programs in the sandbox
+        raise SandboxError(redact(str(error), environment)) from None
+
+
+async def _build_toolbox(
+    toolbox: Toolbox, file: BinaryIO, environment: Mapping[str, str], network: bool, limits: Limits
+) -> None:
+    """Run the recipe in a sandbox that has neither the repository nor the keys of the models."""
+    nothing = Fix(fixer="toolbox", title="", reason="", check=())
+    with tempfile.NamedTemporaryFile() as empty:
+        tarfile.open(empty.name, "w:gz").close()
+        async with _connect(nothing, Path(empty.name), environment, network, limits) as sandbox:
+            await sandbox.open_copy("toolbox")
+            run = await sandbox.run([toolbox.build])
+            if not run.succeeded:
+                raise SandboxError(run.output.strip().rpartition("\n")[2])
+            await sandbox.fetch_toolbox(file)
 
 
 def refuse_secrets(

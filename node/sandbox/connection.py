@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 import trio
@@ -15,6 +16,7 @@ from node.sandbox.start import SandboxError
 
 MIB = 1024**2
 MAX_ANSWER = 16 * MIB
+MAX_TOOLBOX = 512 * MIB
 # The runner sends no more. A forged answer beyond these would block the node for many seconds.
 MAX_CHANGES, MAX_PATH, MAX_OUTPUT = 1000, 4096, 16 * 1024
 
@@ -27,12 +29,14 @@ class Answer(msgspec.Struct, frozen=True):
     run: CheckRun = CheckRun(False)
     checked: Checked | None = None
     rewritten: frozenset[str] = frozenset()
+    content: bytes = b""
 
 
 class Connection:
     """The methods raise `SandboxError`, and `EOFError` if the runner has ended.
 
     `secrets`: variables that only `edit` gets. `hide` takes secrets out of a text. `seconds`: until the sandbox ends.
+    `toolbox`: the archive that `edit` gets.
     """
 
     def __init__(
@@ -41,7 +45,9 @@ class Connection:
         secrets: Mapping[str, str],
         hide: Callable[[str], str],
         seconds: float,
+        toolbox: BinaryIO | None = None,
     ) -> None:
+        self._toolbox = toolbox
         self._stream, self._secrets, self._hide = stream, secrets, hide
         self.seconds, self._end = seconds, trio.current_time() + seconds
         self.lacks_python = False
@@ -57,9 +63,28 @@ class Connection:
                 await self._stream.send_all(part)
         self.lacks_python = decode_answer(await self._receive()).lacks_python
 
-    async def open_copy(self, name: str, changes: Sequence[Change] = ()) -> None:
-        """It replaces the last copy. Only one with the name `edit` can be edited."""
-        decode_answer(await self._ask("open", name=name, changes=changes))
+    async def open_copy(
+        self, name: str, changes: Sequence[Change] = (), keeps_packages: bool = False
+    ) -> None:
+        """It replaces the last copy. Only one with the name `edit` can be edited.
+
+        With `keeps_packages`, it takes over the Python packages of the last copy, unless that copy was edited.
+        """
+        decode_answer(await self._ask("open", name=name, changes=changes, keeps_packages=keeps_packages))
+
+    async def fetch_toolbox(self, file: BinaryIO) -> None:
+        """Write the copy's `$TMPDIR/toolbox` to `file`."""
+        size = 0
+        while part := decode_answer(await self._ask("read_toolbox", offset=size)).content:
+            size += await trio.to_thread.run_sync(file.write, part)
+            if size > MAX_TOOLBOX:
+                raise SandboxError(f"the sandbox sent more than {MAX_TOOLBOX // MIB} MiB")
+
+    async def _send_toolbox(self, file: BinaryIO) -> None:
+        size = 0
+        while part := await trio.to_thread.run_sync(file.read, MIB):
+            decode_answer(await self._ask("write_toolbox", offset=size, content=part))
+            size += len(part)
 
     async def run(self, commands: Sequence[Command], as_project: bool = False) -> CheckRun:
         """`as_project`: `python3` and `pip` are those of the project."""
@@ -79,9 +104,11 @@ class Connection:
         self, fix: Fix, as_project: bool, seconds: float | None = None
     ) -> tuple[Checked, frozenset[str]]:
         """`passed_after` says how the commands ended. Also returns the paths that tests had changed before."""
+        if self._toolbox:
+            await self._send_toolbox(self._toolbox)
         line = await self._ask(
             "edit",
-            fix=replace(fix, resolver=None),
+            fix=replace(fix, resolver=None, toolbox=None),
             secrets=self._secrets,
             as_project=as_project,
             seconds=seconds,

@@ -64,9 +64,13 @@ def serve(job: dict[str, Any], room: str, requests: SimpleQueue[bytes]) -> None:
         if action != "open":
             send(getattr(copy, action)(**arguments))
             continue
-        if copy:
-            copy.remove()
-        copy = Copy(job, room, **arguments)
+        name, changes = arguments["name"], arguments["changes"]
+        if copy and arguments.get("keeps_packages") and copy.root.name != "edit":
+            copy = copy.renew(job, changes)
+        else:
+            if copy:
+                copy.remove()
+            copy = Copy(job, room, name, changes)
         send({})
 
 

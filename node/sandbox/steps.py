@@ -18,7 +18,7 @@ from aggregator.pulls.checks.comparison import (
 from aggregator.pulls.checks.judge import why_doubt
 from aggregator.pulls.checks.proof import Runs, has_run, weigh_old_tests, weigh_proof
 from aggregator.pulls.files.scratch import find_scratch
-from aggregator.pulls.fix import Change, Checked, Checkout, Fix
+from aggregator.pulls.fix import Change, Checked, Checkout, Fix, is_about_packages
 from aggregator.pulls.fixers.engine import complete_task
 from node.sandbox.connection import Connection
 from node.sandbox.start import SandboxError
@@ -26,6 +26,7 @@ from node.sandbox.start import SandboxError
 # Shares of the sandbox's time: the most for one run on the unchanged files, the least for the engine, and a reserve.
 BASELINE, ENGINE_SHARE, RESERVE = 1 / 5, 1 / 4, 1 / 30
 LATER_RUNS = 2.4  # two, which may be slower than the first one
+_CODE = re.compile(r"\.(?:py|[cm]?[jt]sx?)$")
 
 
 async def check_fixer(sandbox: Connection, fix: Fix, extra: tuple[Command, ...]) -> Checked:
@@ -194,10 +195,11 @@ async def compare_change(
     """Run one check without and with the change. Also returns the run with it."""
     before = baseline
     if tests := select_tests(fix, checked.changes):
-        await sandbox.open_copy("before", tests)
+        await sandbox.open_copy("check", tests)
         # The bug may be an endless loop.
         before = await sandbox.run_tests(fix.check, sandbox.seconds_left / 2)
-    await sandbox.open_copy("after", checked.changes)
+    keeps_packages = bool(tests) and not before.timed_out and _changes_only_code(checked.changes)
+    await sandbox.open_copy("after", checked.changes, keeps_packages)
     after = await sandbox.run_tests(fix.check, usable_seconds(sandbox))
     runs = Runs(baseline, before, after)
     comparison = await trio.to_thread.run_sync(compare_runs, *runs, fix.reported)
@@ -217,6 +219,11 @@ async def compare_change(
     return checked, after
 
 
+def _changes_only_code(changes: tuple[Change, ...]) -> bool:
+    """Any other file may say what the check installs, such as a list of requirements or a Makefile."""
+    return all(_CODE.search(each.path) and not is_about_packages(each.path) for each in changes)
+
+
 async def check_old_tests(
     sandbox: Connection, fix: Fix, checkout: Checkout, runs: Runs, checked: Checked
 ) -> Checked:
@@ -226,6 +233,7 @@ async def check_old_tests(
         return checked
     mixed = None
     if sandbox.seconds_left > 2 * runs.after.seconds + RESERVE * sandbox.seconds:
-        await sandbox.open_copy("old-tests", [each for each in checked.changes if each not in tests])
+        others = [each for each in checked.changes if each not in tests]
+        await sandbox.open_copy("old-tests", others, _changes_only_code(checked.changes))
         mixed = await sandbox.run_tests(fix.check, usable_seconds(sandbox))
     return await trio.to_thread.run_sync(weigh_old_tests, checked, tests, runs, mixed, checkout.files)

@@ -58,6 +58,7 @@ def examine_models(cli: Cli) -> list[Finding]:
     except Unreachable as error:
         if isinstance(error, Silent) or belongs_to_other_user(cli, error):
             raise
+    _silence_log()
     return trio.run(MODEL_CHECK, cli.loaded.config.pulls, cli.environment)
 
 
@@ -115,9 +116,13 @@ def belongs_to_other_user(cli: Cli, error: Unreachable | Refused) -> bool:
     return is_foreign and os.geteuid() != 0 and not cli.places.directory.exists()
 
 
-async def examine_offline(cli: Cli, offline: bool) -> list[Finding]:
-    # the findings say it
+def _silence_log() -> None:
+    """The findings say what matters, and log lines would mix with them."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+
+
+async def examine_offline(cli: Cli, offline: bool) -> list[Finding]:
+    _silence_log()
     if why_file_is_not_full(cli):
         return await examine_light_machine(cli.loaded, cli.environment, cli.places)
     access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())

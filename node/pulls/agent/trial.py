@@ -16,7 +16,7 @@ from node.config import SetupError
 from node.config.schema import Pulls
 from node.ops.doctor.case import ok, problem
 from node.pulls.agent.models import find_models
-from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
 from node.sandbox.check import run_checks
 from node.sandbox.start import LIMITS, SandboxError
 
@@ -43,8 +43,10 @@ async def _run_trial(config: Pulls, environment: Mapping[str, str]) -> str:
     """The output of the agent, without secrets."""
     variables = {name: environment[name] for name in config.environment if name in environment}
     variables |= agent_variables(find_models(config, environment))
-    command = (*agent_command(0), "--try")
-    fix = Fix(fixer="trial", title="", reason="", edit=(command,), check=(), network=True)
+    command, toolbox = (*agent_command(0), "--try"), agent_toolbox(environment)
+    fix = Fix(
+        fixer="trial", title="", reason="", edit=(command,), check=(), network=True, toolbox=toolbox
+    )
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder, "empty")
         tarfile.open(archive, "w:gz").close()

@@ -29,7 +29,7 @@ from aggregator.records.record import ErrorRecord
 from node.config import SetupError
 from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
-from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
 from node.pulls.classifier import load_model
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
@@ -196,6 +196,7 @@ class Fixing(NamedTuple):
         variables = {name: environment[name] for name in config.environment if name in environment}
         if fix.fixer == ENGINE and self.uses_model:
             variables |= agent_variables(find_models(config, environment))
+            fix = replace(fix, toolbox=agent_toolbox(environment))
         return await self.workshop.check(fix, self.archive, variables, self.extra, config.network)
 
 

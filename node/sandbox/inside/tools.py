@@ -80,6 +80,22 @@ def provide_python(root: Path, python: str, environment: dict[str, str]) -> dict
     return provided
 
 
+def find_reusable_packages(root: Path) -> list[Path]:
+    """The environments of a suggested check, and the packages that pip has installed into the home."""
+    found = [root / "tmp" / name for name in ("tests", "tools")]
+    found = [each for each in found if (each / "pyvenv.cfg").exists()]
+    # Anything else in this directory may be the state of the tests.
+    if {each.name for each in root.glob("home/.local/*")} == {"bin", "lib"}:
+        found.append(root / "home/.local")
+    return [each for each in found if not _has_copied_code(each)]
+
+
+def _has_copied_code(prefix: Path) -> bool:
+    """Whether a package was copied from the repository. An installer might keep that copy although the code changed."""
+    origins = (each.read_bytes() for each in prefix.glob("lib/*/site-packages/*/direct_url.json"))
+    return any(b'"file:' in each and not re.search(rb'"editable": ?true', each) for each in origins)
+
+
 def watch_tests(root: Path, python: str, environment: dict[str, str]) -> dict[str, str]:
     """The environment in which test runners report. Checks often replace a variable, so there are two ways in."""
     folder = root / "watch"

@@ -1,5 +1,6 @@
 """One copy of the repository, and what the node can ask the runner to do there."""
 
+import base64
 import contextlib
 import os
 import re
@@ -23,6 +24,7 @@ from node.sandbox.inside.tools import (
     activate,
     collect_tests,
     commit_files,
+    find_reusable_packages,
     provide_python,
     select_assigned,
     watch_tests,
@@ -85,6 +87,30 @@ class Copy:
         shutil.rmtree(self.root, ignore_errors=True)
         if self.root.exists():  # a check has left read-only folders, and the next copy may need the name
             self.root.rename(tempfile.mkdtemp(dir=self.root.parent))
+
+    def renew(self, job: dict[str, Any], changes: list[dict[str, Any]]) -> "Copy":
+        """Replace this copy with one that has other changes, and only the Python packages of this one.
+
+        It has the same path, because a virtual environment cannot move.
+        """
+        room, kept = self.root.parent, find_reusable_packages(self.root)
+        with tempfile.TemporaryDirectory(dir=room) as aside:
+            moved = {path: path.rename(Path(aside, path.name)) for path in kept}
+            self.remove()
+            copy = Copy(job, str(room), self.root.name, changes)
+            for path, waiting in moved.items():
+                waiting.rename(path)
+        return copy
+
+    def read_toolbox(self, offset: int) -> dict[str, Any]:
+        with open(self.root / "tmp/toolbox", "rb") as file:
+            file.seek(offset)
+            return {"content": base64.b64encode(file.read(1024**2)).decode()}
+
+    def write_toolbox(self, offset: int, content: str) -> dict[str, Any]:
+        with open(self.root / "tmp/toolbox", "ab" if offset else "wb") as file:
+            file.write(base64.b64decode(content))
+        return {}
 
     def variables(self, as_project: bool) -> dict[str, str]:
         if not as_project:

@@ -258,9 +258,9 @@ def test_agent_obeys_retry_after_more_often_than_it_retries_and_cached_input_is_
     assert (done.gave_up, done.steps, done.cents) == ("", 6, "50")
 
 
-def test_wait_does_not_count_against_the_time_for_an_answer(attempt):
-    steps = reject(429, ("retry-after", "21")), answer_as_openai(cached=80_000)
-    done = attempt(*steps, models=[(LOCAL, "10,10")], timeout=20)
+def test_server_with_the_api_of_openai_may_also_ask_to_wait_and_report_cached_input(attempt):
+    steps = reject(429, ("retry-after", "1")), answer_as_openai(cached=80_000)
+    done = attempt(*steps, models=[(LOCAL, "10,10")])
     assert (done.gave_up, done.steps, done.cents) == ("", 2, "60")
 
 

@@ -1,5 +1,7 @@
 """The keys of the coding agent, and the check that it gets if none is configured."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from aggregator.pulls.checks.suggest import suggest_check
@@ -7,6 +9,7 @@ from node.config import SetupError
 from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
 from node.pulls.agent.trial import read_results, try_models
+from node.sandbox import agent
 
 
 def test_key_goes_only_to_its_provider(tmp_path):
@@ -65,3 +68,31 @@ def test_check_is_suggested_from_the_files():
     ]:
         assert part in suggest_check(files), files
     assert suggest_check({"package.json": "[]", "README.md": ""}) == ""
+
+
+class BusyError(Exception):
+    status_code = 429
+
+    def __init__(self):
+        self.litellm_response_headers = {"retry-after": "90"}
+
+
+def test_each_wait_restarts_the_time_for_an_answer_and_endless_waits_end(monkeypatch):
+    clock, times_left = SimpleNamespace(now=0, alarm=60), []
+
+    def sleep(seconds):
+        clock.now += seconds
+        assert clock.now < clock.alarm
+
+    def send(_):
+        times_left.append(clock.alarm - clock.now)
+        raise BusyError
+
+    monkeypatch.setattr(agent, "time", SimpleNamespace(monotonic=lambda: clock.now, sleep=sleep))
+    monkeypatch.setattr(agent, "set_alarm", lambda moment: setattr(clock, "alarm", moment))
+    client, model = SimpleNamespace(_query=send), agent.Model("openai/a", "", "", "", timeout="60")
+    agent._obey_retry_after(client, model, agent.Meter(), agent.SECONDS)
+    with pytest.raises(Exception, match="it asks to wait another 90 s"):
+        client._query([])
+    assert times_left == [60] * (1 + agent.WAITS)
+    assert clock.now == 90 * agent.WAITS

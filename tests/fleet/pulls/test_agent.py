@@ -1,4 +1,4 @@
-"""The real mini-swe-agent in the real sandbox, with a scripted model on loopback. Each attempt installs it."""
+"""The real mini-swe-agent in the real sandbox, with a scripted model on loopback. Each node installs it."""
 
 import time
 

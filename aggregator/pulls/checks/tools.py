@@ -8,6 +8,8 @@ VENV = 'python3 -m venv "$TMPDIR/tests"\n. "$TMPDIR/tests/bin/activate"'
 # They get an environment of their own, because they remove packages from that of the tests.
 MANAGERS = ("uv", "poetry", "pdm", "pipenv")
 NODE_MANAGERS = ("pnpm", "yarn", "bun")
+# Most releases of Yarn 2 were never published on npm, so its last release stands in for all of them.
+_YARN_2 = "yarn@2.4.3"
 _RUNNERS = ("tox", "nox", "hatch")
 _SETTINGS = {
     "uv": 'UV_PYTHON="$VIRTUAL_ENV/bin/python" UV_PROJECT_ENVIRONMENT="$VIRTUAL_ENV"',
@@ -69,8 +71,12 @@ def prepare_tools(script: str, versions: Mapping[str, str]) -> Iterator[str]:
     for name in NODE_MANAGERS:
         if name in used:
             version = versions.get(name, "latest")
-            install = f"npm install --global --loglevel=error {_choose_package(name, version)}"
-            yield _name_on_failure(install, f"{name}@{version}")
+            package = _choose_package(name, version)
+            yield _name_on_failure(
+                f"npm install --global --loglevel=error {package}", f"{name}@{version}"
+            )
+            if package == _YARN_2:  # Its Plug'n'Play cannot load today's modules, such as `node:assert`.
+                yield "export YARN_NODE_LINKER=node-modules"
 
 
 def _name_on_failure(install: str, *tools: str) -> str:
@@ -84,8 +90,7 @@ def _choose_package(tool: str, version: str) -> str:
     major = version.partition(".")[0]
     if tool != "yarn" or major in ("0", "1", "latest"):
         return f"{tool}@{version}"
-    # Most releases of Yarn 2 were never published on npm, so its last release stands in for all of them.
-    return "yarn@2.4.3" if major == "2" else f"@yarnpkg/cli-dist@{version}"
+    return _YARN_2 if major == "2" else f"@yarnpkg/cli-dist@{version}"
 
 
 def read_versions(folder: str, files: Mapping[str, str]) -> dict[str, str]:

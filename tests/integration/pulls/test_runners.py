@@ -91,7 +91,6 @@ async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn):
     files = {"package.json": json.dumps(manifest), "a.test.js": "test('green', () => {})"}
     tools = suggest_check(files | {"yarn.lock": ""}).rpartition("\n")[0]
     check = f"""{tools}
-        export YARN_NODE_LINKER=node-modules YARN_ENABLE_IMMUTABLE_INSTALLS=false
         registry=$(npm config get registry); export YARN_NPM_REGISTRY_SERVER="${{registry%/}}"
         yarn install; yarn test"""
     checked = await check_fix(plan(check, edit=()), files)

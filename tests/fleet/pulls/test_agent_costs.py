@@ -18,7 +18,7 @@ from node.config.schema import SETTINGS
 from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
 from node.pulls.agent.priced_models import PRICED
-from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
 from node.pulls.agent.trial import read_results
 
 pytestmark = pytest.mark.long
@@ -39,7 +39,7 @@ class Reply(NamedTuple):
 
 
 def reject(status, *headers, kind="rate_limit_error"):
-    error = {"type": kind, "code": kind, "message": kind}
+    error = {"type": "invalid_request_error" if status == 400 else kind, "code": kind, "message": kind}
     return "", Reply(status, {"type": "error", "error": error}, headers)
 
 
@@ -68,6 +68,8 @@ def installed(tmp_path_factory):
         "SANDBOX_PYTHON": sys.executable,
         "PATH": f"{folder}:{os.defpath}",
     }
+    subprocess.run(agent_toolbox({"HOME": str(folder)}).build, env=os.environ | variables, check=True)
+    variables["SANDBOX_PYTHON"] = "/bin/false"  # The start must unpack the archive, and install nothing.
     subprocess.run([*INSTALL, "pass"], env=os.environ | variables, check=True)
     return folder / "agent"
 
@@ -150,6 +152,13 @@ def attempt(installed, tmp_path):
         )
 
     return run
+
+
+def test_attempt_installs_the_agent_itself_if_its_toolbox_is_unusable(tmp_path):
+    (tmp_path / "toolbox").write_text("no archive")
+    variables = {"TMPDIR": str(tmp_path), "SANDBOX_PYTHON": "echo", "PATH": os.defpath}
+    done = subprocess.run([*INSTALL, "pass"], env=variables, capture_output=True, text=True, check=False)
+    assert done.stdout == f"-I -m venv {tmp_path}/agent\n"
 
 
 def test_doctor_knows_the_models_of_the_pinned_table_which_does_not_retire_the_example(installed):

@@ -132,47 +132,83 @@ def follow_copilot(this: OpenPull, pull: Pull, now: float) -> Steps[PullRecord]:
 def follow_open(
     this: OpenPull, pull: Pull, settings: FilingSettings, now: float, old: Standing
 ) -> Steps[Followed]:
-    repository, untouched = this.repository, pull.head == this.record.head
-    conflict = yield from ask(ReadConflict(repository, pull.number, pull.head))
-    checks, hidden = yield from list_counted_checks(repository, pull.head, this.ignored_checks)
-    reviews = yield from ask(ListReviews(repository, pull.number, with_comments=False))
-    requests = yield from find_change_requests(repository, reviews)
-    new = replace(
-        with_checks(with_pull(old, pull, conflict, now), checks),
-        attempt=this.record.attempt,
-        reviewers=limit_names(each.author for each in requests),
-        is_reviewed=bool(reviews),
-    )
-    had_passed = old.has_passed and old.head == new.head
-    if new.has_passed and not had_passed:
-        age = now - max(pull.created_at, new.pushed_at)
-        if (yield from awaits_workflow(repository, pull.head, checks, age)):
-            new = replace(new, checks="")
+    """Read the state of an open pull request, report its obstacles, record it, and then take the next step."""
+    conflict = yield from ask(ReadConflict(this.repository, pull.number, pull.head))
+    checks, hidden = yield from list_counted_checks(this.repository, pull.head, this.ignored_checks)
+    new = with_checks(with_pull(old, pull, conflict, now), checks)
+    new = yield from _add_reviews(this, replace(new, attempt=this.record.attempt))
+    if (yield from _has_passed_too_early(this, pull, old, new, checks, now)):
+        new = replace(new, checks="")
+
     if pull.draft and not new.named_stuck and (stuck := find_stuck(checks, now)):
         yield from report_stuck(this, settings, stuck)
         new = replace(new, named_stuck=True)
     if new.conflict and not old.conflict:
         yield from report_conflict(this, settings)
-    has_recovered = this.record.state == "failed" or (this.record.checks == "red" and not old.has_passed)
-    if new.has_passed and has_recovered:
-        yield from ask(RemoveLabel(repository, pull.number, MANUAL))
-    state, verdict = choose_state(this.record, old, new), choose_verdict(this.record, new)
+    this = yield from _record_progress(this, old, new, hidden)
+
+    if not new.has_passed or new.is_blocked:
+        return (yield from _follow_unready(this, pull, settings, now, new))
+    if this.record.state == "ready":
+        return Followed(this.record)
+    if conflict is None:  # GitHub is still computing the merge, so the next poll decides.
+        return Followed(this.record)
+    if new.announced is None:
+        yield from name_gaps(this, settings, checks)
+    return (yield from mark_ready(this, pull, new))
+
+
+def _add_reviews(this: OpenPull, standing: Standing) -> Steps[Standing]:
+    reviews = yield from ask(ListReviews(this.repository, this.record.number, with_comments=False))
+    requests = yield from find_change_requests(this.repository, reviews)
+    reviewers = limit_names(each.author for each in requests)
+    return replace(standing, reviewers=reviewers, is_reviewed=bool(reviews))
+
+
+def _has_passed_too_early(
+    this: OpenPull, pull: Pull, old: Standing, new: Standing, checks: Sequence[CommitCheck], now: float
+) -> Steps[bool]:
+    """A fast check may pass before GitHub has started the repository's workflows for the same commit."""
+    had_passed = old.has_passed and old.head == new.head
+    if not new.has_passed or had_passed:
+        return False
+    age = now - max(pull.created_at, new.pushed_at)
+    return (yield from awaits_workflow(this.repository, pull.head, checks, age))
+
+
+def _record_progress(
+    this: OpenPull, old: Standing, new: Standing, hidden: Iterable[str]
+) -> Steps[OpenPull]:
+    """Update the label, the record and the standing. `hidden` names the permissions that the token lacks."""
+    record = this.record
+    had_given_up = record.state == "failed" or (record.checks == "red" and not old.has_passed)
+    if had_given_up and new.has_passed:  # The pull request no longer needs a manual fix.
+        yield from ask(RemoveLabel(this.repository, record.number, MANUAL))
+    state, verdict = choose_state(record, old, new), choose_verdict(record, new)
     this = yield from amend(this, state=state, checks=verdict, why=describe_hidden(hidden))
     if new != old:
-        yield from save_standing(this.group, repository, new)
-    if new.has_passed and not new.is_blocked:
-        if state == "ready" or conflict is None:
-            return Followed(this.record)
-        if new.announced is None:
-            yield from name_gaps(this, settings, checks)
-        return (yield from mark_ready(this, pull, new))
-    if is_stale(this.record, pull, new, now) and not this.record.reopened:
+        yield from save_standing(this.group, this.repository, new)
+    return this
+
+
+def _follow_unready(
+    this: OpenPull, pull: Pull, settings: FilingSettings, now: float, standing: Standing
+) -> Steps[Followed]:
+    """Close a pull request that is not ready for review, wait for it, or ask for another attempt."""
+    record = this.record
+    if is_stale(record, pull, standing, now) and not record.reopened:
         return Followed((yield from close_stale(this, settings)))
-    if new.checks != "red" or state == "failed" or not untouched or new.conflict or new.turned_back:
-        return Followed(this.record)
-    if this.record.attempt >= ATTEMPTS and this.record.fixer != ENGINE:  # the agent has its own limit
+    if standing.checks != "red":  # Only a failed check gives another attempt something to repair.
+        return Followed(record)
+    if record.state == "failed":  # A comment has already asked a person for help.
+        return Followed(record)
+    if pull.head != record.head or standing.turned_back:  # A person has taken over the branch.
+        return Followed(record)
+    if standing.conflict:  # Another commit cannot resolve the conflict, so it waits for `/fix`.
+        return Followed(record)
+    if record.attempt >= ATTEMPTS and record.fixer != ENGINE:  # The agent has its own limit.
         return Followed((yield from give_up(this, settings)))
-    return Followed(this.record, failed=True)
+    return Followed(record, failed=True)
 
 
 def choose_state(record: PullRecord, old: Standing, new: Standing) -> str:

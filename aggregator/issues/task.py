@@ -44,6 +44,13 @@ class Caps(msgspec.Struct, frozen=True):
         return Caps(self.hour - self.hour // 4, self.day - self.day // 4)
 
 
+class DraftLimits(NamedTuple):
+    """The maximum number of new pull requests in one repository."""
+
+    hour: int = 3
+    day: int = 10
+
+
 class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The configuration of filing, with the names of token and node. Made once per run."""
 
@@ -65,6 +72,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     flap_limit: int = 3  # an issue is reopened this often, then a person decides
     close_after: float = 30 * 86_400.0  # quiet seconds until a closing is announced; 0 turns it off
     caps: Caps = Caps()
+    draft_limits: DraftLimits = DraftLimits()
     labels: tuple[str, ...] = ("bug", "severity:{severity}")  # besides our own
     pull_labels: tuple[str, ...] = (OWN_LABEL,)
     title: str = "{type}: {message} in {function}"

@@ -30,6 +30,8 @@ SHARED = (
     "filing.closing_grace",
     "filing.flap_limit",
     "filing.close_after",
+    "pulls.drafts_per_hour",
+    "pulls.drafts_per_day",
     "notify.events",
     "ci.enabled",
     "ci.repositories",

@@ -5,7 +5,7 @@ from typing import Any
 
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import Policy
-from aggregator.issues.task import Caps, FilingSettings
+from aggregator.issues.task import Caps, DraftLimits, FilingSettings
 from aggregator.state import SharedState
 from aggregator.state.ci import service_of
 from aggregator.state.settings import FleetValue, fleet_values
@@ -69,6 +69,7 @@ def settings_of(
         flap_limit=filing.flap_limit,
         close_after=filing.close_after,
         caps=caps or Caps(filing.issues_per_hour, filing.issues_per_day),
+        draft_limits=DraftLimits(config.pulls.drafts_per_hour, config.pulls.drafts_per_day),
         labels=filing.labels,
         pull_labels=tuple(filter(None, map(str.strip, config.pulls.labels))),
         title=filing.title,

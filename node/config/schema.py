@@ -313,6 +313,12 @@ class Pulls(Struct, frozen=True):
         tuple[Text, ...],
         'Statuses, checks of apps and workflows that do not count for a draft, such as "Vercel*".',
     ] = ()
+    drafts_per_hour: Annotated[
+        Number, "Maximum new pull requests per hour in each repository, for the whole fleet."
+    ] = FILING.draft_limits.hour
+    drafts_per_day: Annotated[
+        Number, "Maximum new pull requests per day in each repository, for the whole fleet."
+    ] = FILING.draft_limits.day
 
     def allows(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self.repositories)

@@ -20,7 +20,7 @@ from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import BRANCHES, ListPulls, Pull, Pulls, ReadPull, branch_of
 from aggregator.pulls.comments.requests import bundle_of
 from aggregator.pulls.failed_job import why_no_agent, why_no_fix
-from aggregator.pulls.proposing.restraint import room
+from aggregator.pulls.proposing.restraint import describe_limits, room
 from aggregator.records.record import ErrorRecord
 from aggregator.state.fixes import FixRequest
 
@@ -82,8 +82,8 @@ def claim_attempt(
         # GitHub shows such a run on the default branch, also if it works on the files of a fork.
         return "another run, perhaps a fork's, has started this one; start this workflow by hand"
     listed = yield from ask(ListPulls(run.repository))
-    if room(listed, {}, settings.login) <= 0:
-        return "the limit on new pull requests was reached"
+    if room(listed, {}, settings.login, settings.draft_limits) <= 0:
+        return describe_limits(settings.draft_limits)
     common = Plan(start, run.repository, run.id, (yield from ask(ReadHead(run.repository))))
     candidates, reasons = list[_Candidate](), list[str]()
     for group, number in issues.items():

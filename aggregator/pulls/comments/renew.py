@@ -11,7 +11,7 @@ from aggregator.pulls.comments.requests import COPILOT_WORKS, issue_of, request_
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing import budget, recurring
 from aggregator.pulls.proposing.propose import CHECKING
-from aggregator.pulls.proposing.restraint import OPEN, PER_DAY, PER_HOUR, records
+from aggregator.pulls.proposing.restraint import OPEN, records
 from aggregator.pulls.rounds.conversation import (
     REMEMBERED,
     answer,
@@ -29,7 +29,6 @@ from aggregator.state.conversation import Conversation, RoundRequest
 from aggregator.state.declaration import Change
 from aggregator.text import prose
 
-NO_ROOM = f"a repository gets at most {PER_HOUR} pull requests an hour and {PER_DAY} a day"
 LOST = (
     "the result of the coding agent was lost when its machine stopped or handed over. "
     "Another run costs money, so comment `/fix` if you want one"

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.issues.knowledge import Knowledge, Policy, known_brief, services_of
-from aggregator.issues.task import FilingTask
+from aggregator.issues.task import DraftLimits, FilingTask
 from aggregator.issues.text.content import bundle
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.comments.requests import bundle_of, issue_of, read_request, requested_groups
@@ -29,11 +29,17 @@ class Choice(NamedTuple):
     held: list[str]  # because of `OUTAGE`
 
 
-def count_room(shared: SharedState, repository: str, listed: Pulls, login: str) -> int:
+def count_room(
+    shared: SharedState,
+    repository: str,
+    listed: Pulls,
+    login: str,
+    limits: DraftLimits = restraint.DEFAULT_LIMITS,
+) -> int:
     """How many new pull requests a repository may get now."""
     records = restraint.records(shared, repository)
     own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
-    return restraint.room(listed, own, login)
+    return restraint.room(listed, own, login, limits)
 
 
 def due_groups(shared: SharedState, repository: str, seen: Collection[str], now: float) -> Iterator[str]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatch
 
 from aggregator.issues.listing import DAY, HOUR
+from aggregator.issues.task import DraftLimits
 from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
 from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.fix import Change
@@ -11,7 +12,8 @@ from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, issue_subject, kinds
 from aggregator.text import brief, plural, word
 
-PER_HOUR, PER_DAY = 3, 10  # new pull requests in a repository
+DEFAULT_LIMITS = DraftLimits()
+REFUSED_PER_DAY = 10  # A fixer pauses after this many fixes have failed their check.
 UNDECIDED = 3  # drafts of one fixer in a repository whose checks have not ended
 MOST_FILES = 4
 # A mistake in one of these does harm before anybody notices. `*` also matches a slash.
@@ -41,7 +43,9 @@ def records(shared: SharedState, repository: str = "") -> dict[str, PullRecord]:
     return found
 
 
-def room(listed: Pulls, recorded: Mapping[str, PullRecord], login: str) -> int:
+def room(
+    listed: Pulls, recorded: Mapping[str, PullRecord], login: str, limits: DraftLimits = DEFAULT_LIMITS
+) -> int:
     """How many new pull requests a repository may get now. `recorded`: our own ones, by group.
 
     Strangers can push ours off GitHub's list, or open further ones from our branches. So each branch counts once, and
@@ -58,7 +62,15 @@ def room(listed: Pulls, recorded: Mapping[str, PullRecord], login: str) -> int:
     ages = [listed.at - at for at in created.values()]
     last_hour = sum(age < HOUR for age in ages)
     last_day = sum(age < DAY for age in ages)
-    return min(PER_HOUR - last_hour, PER_DAY - last_day)
+    return min(limits.hour - last_hour, limits.day - last_day)
+
+
+def describe_limits(limits: DraftLimits) -> str:
+    """The reason that people get when a repository has no room."""
+    return (
+        f"a repository gets at most {plural(limits.hour, 'pull request')} an hour and {limits.day} a day "
+        "(pulls.drafts_per_hour and pulls.drafts_per_day)"
+    )
 
 
 def why_ask(changes: Sequence[Change], protected: Iterable[str]) -> str:
@@ -144,8 +156,8 @@ def why_wait(fixer: str, shared: SharedState, repository: str) -> str:
 def why_rest(fixer: str, shared: SharedState, now: float) -> str:
     """Why a fixer makes no further attempt today; empty: it does. Each attempt of an engine costs money."""
     recent = (each for each in _since_reset(fixer, shared) if now - each.at < DAY)
-    if sum(each.state == "refused" for each in recent) >= PER_DAY:
-        return f"{PER_DAY} fixes from {fixer} failed their check within a day, so that fixer is paused"
+    if sum(each.state == "refused" for each in recent) >= REFUSED_PER_DAY:
+        return f"{REFUSED_PER_DAY} fixes from {fixer} failed their check within a day, so that fixer is paused"
     return ""
 
 

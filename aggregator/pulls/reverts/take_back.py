@@ -19,7 +19,7 @@ from aggregator.pulls.proposing.choose import count_room
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.propose import save, settle
 from aggregator.pulls.proposing.recurring import read_round
-from aggregator.pulls.proposing.restraint import OPEN, PER_DAY, PER_HOUR, records, why_off
+from aggregator.pulls.proposing.restraint import OPEN, describe_limits, records, why_off
 from aggregator.pulls.reverts.reverted import REVERT, revert_group
 from aggregator.pulls.reverts.undo import Undo, read_undo
 from aggregator.reason import Reason
@@ -28,8 +28,6 @@ from aggregator.state import PullRecord
 from aggregator.state.aftermath import RevertOrder
 from aggregator.state.fixes import FixRequest
 from aggregator.text import brief, code_span, word
-
-NO_ROOM = f"a repository gets at most {PER_HOUR} pull requests an hour and {PER_DAY} a day"
 
 
 class RevertAttempt(NamedTuple):
@@ -77,9 +75,10 @@ def _propose(merge: Merge, order: RevertOrder, attempt: RevertAttempt) -> Steps[
     shared, repository, group = merge.shared, merge.repository, revert_group(merge.number)
     listed, protected, settings, retry, now, _ = attempt
     why = "" if order.by else why_off(REVERT, shared)
-    if not why and count_room(shared, repository, listed, settings.login) <= 0:
-        if merge.revert.why != NO_ROOM:
-            yield from save(group, repository, PullRecord("none", REVERT, int(now), why=NO_ROOM))
+    if not why and count_room(shared, repository, listed, settings.login, settings.draft_limits) <= 0:
+        why = describe_limits(settings.draft_limits)
+        if merge.revert.why != why:
+            yield from save(group, repository, PullRecord("none", REVERT, int(now), why=why))
         return
     try:
         if not why:

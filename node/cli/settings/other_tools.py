@@ -23,6 +23,7 @@ SAME = {
     "issue_settings.add_labels": ("filing.labels",),
     "pr_settings.add_labels": ("pulls.labels",),
     "rate_limits.max_issues_per_hour": ("filing.issues_per_hour",),
+    "rate_limits.max_prs_per_hour": ("pulls.drafts_per_hour",),
     "excluded_workflows": ("ci.excluded_workflows",),
 }
 EVENTS = {"notifications.on_failure_detected": "first", "notifications.on_pr_created": "pull"}
@@ -44,7 +45,6 @@ NO_COUNTERPART = {
     ),
     "github_token": "a token is never stored; give the node GITHUB_TOKEN",
     "min_confidence": "every failure gets an issue; pulls.min_confidence limits only coding agents",
-    "rate_limits.max_prs_per_hour": "the limit is always 3 an hour and 10 a day",
     "pr_settings.create_draft": "pull requests always begin as drafts",
     "notifications.on_fix_completed": "the issue closes instead",
 }

@@ -15,7 +15,6 @@ from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls.calls import Pulls
-from aggregator.pulls.comments.renew import NO_ROOM
 from aggregator.pulls.proposing import copilot
 from aggregator.pulls.proposing.choose import OUTAGE, choose, count_room, due_groups, why_paused
 from aggregator.pulls.proposing.propose import (
@@ -30,6 +29,7 @@ from aggregator.pulls.proposing.propose import (
     settle,
 )
 from aggregator.pulls.proposing.recurring import awaits_run
+from aggregator.pulls.proposing.restraint import describe_limits
 from aggregator.pulls.rounds.conversation import answer, group_requests, list_earlier, reply
 from aggregator.pulls.rounds.revision import Briefing, read_merged_diff
 from aggregator.pulls.rounds.words import read_words
@@ -87,7 +87,9 @@ class Proposer:
     async def propose_all(self, repository: str, listed: Pulls, has_news: Callable[[], bool]) -> None:
         """Checks take long, so this ends after the one during which other work has come up."""
         tools, asked = self._tools, group_requests(self._shared, repository, "taken")
-        room = count_room(self._shared, repository, listed, tools.filing.login)
+        room = count_room(
+            self._shared, repository, listed, tools.filing.login, tools.filing.draft_limits
+        )
         due = await self._choose(repository) if room > 0 else []
         due = [group for group in due if not awaits_run(self._shared, group, repository, listed)]
         if due and (files := await self._download(repository, due)):
@@ -97,9 +99,8 @@ class Proposer:
                 if room <= 0 or has_news():
                     break
         for requests in asked.values() if room <= 0 else ():
-            await self._drive(
-                reply(repository, requests, "waits", f"The fix waits, because {NO_ROOM}.", tools.filing)
-            )
+            text = f"The fix waits, because {describe_limits(tools.filing.draft_limits)}."
+            await self._drive(reply(repository, requests, "waits", text, tools.filing))
 
     async def _download(self, repository: str, due: list[str]) -> Files | None:
         try:

@@ -9,14 +9,14 @@ from aggregator.github import EditIssue, Head, NotSent, ReadIssue, Rejected, try
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.calls import ListPulls, Pull, ReadPull
 from aggregator.pulls.comments import approval
-from aggregator.pulls.comments.renew import LOST, NO_ROOM, describe_end, open_issue, renew, save_renewal
+from aggregator.pulls.comments.renew import LOST, describe_end, open_issue, renew, save_renewal
 from aggregator.pulls.fix import Checked
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.following.follow import give_up, try_again, update
 from aggregator.pulls.proposing import budget
 from aggregator.pulls.proposing.choose import count_room
 from aggregator.pulls.proposing.propose import Proposal, hold_back, limit_paths
-from aggregator.pulls.proposing.restraint import OPEN
+from aggregator.pulls.proposing.restraint import OPEN, describe_limits
 from aggregator.pulls.reverts.reverted import NO_ROUND, is_revert
 from aggregator.pulls.rounds.conversation import answer, mark_answered, tell
 from aggregator.pulls.rounds.dialogue import HAS_CONFLICT, MOVED, NO_AGENT, NO_FACTS, Dialogue
@@ -190,8 +190,9 @@ class RoundRunner:
         tools, repository = self._tools, self._repository
         if running.replaces:
             listed = await tools.perform(ListPulls(repository))
-            if count_room(tools.shared, repository, listed, tools.filing.login) <= 0:
-                return NO_ROOM
+            settings = tools.filing
+            if count_room(tools.shared, repository, listed, settings.login, settings.draft_limits) <= 0:
+                return describe_limits(settings.draft_limits)
             if self._dialogue.record.fixer != ENGINE:
                 return ""
         cost, limit = tools.fixing(repository).cost, tools.config.cost_per_day

@@ -61,12 +61,15 @@ def test_usual_files_and_variables_are_imported(tmp_path, monkeypatch, encoding)
         "filing": {"issues": True, "issues_per_hour": 5, "labels": ["automated", "auto-heal"]},
         "github": {"repository": "acme/shop"},
         "client": {"max_log_lines": 50},
-        "pulls": {"repositories": ["acme/shop"], "labels": ["automated-fix", "needs review"]},
+        "pulls": {
+            "repositories": ["acme/shop"],
+            "labels": ["automated-fix", "needs review"],
+            "drafts_per_hour": 10,
+        },
         "ci": {"enabled": True, "excluded_workflows": ["Docs, nightly"], "patterns": "ci-patterns.toml"},
     }
     left_out = {
         "min_confidence",
-        "rate_limits.max_prs_per_hour",
         "error_patterns.*.fix_type",
         "github_token",
     }

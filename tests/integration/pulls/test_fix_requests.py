@@ -194,3 +194,22 @@ async def test_report_follows_a_fix_until_its_error_comes_back(node):
     assert row.seconds_to_fix is not None
     assert [(each.errors, each.occurrences) for each in report.causes] == [(2, 10)]
     assert proven_causes(node.state.shared) == {}
+
+
+@pytest.mark.parametrize(
+    ("setting", "limits"),
+    [("drafts_per_hour", "1 pull request an hour and 10 a day"), ("drafts_per_day", "and 1 a day")],
+)
+@pytest.mark.long
+async def test_settings_limit_new_drafts_and_the_answer_names_them(node, setting, limits):
+    node.start(**{setting: 1})
+    await node.work(1)
+    await node.world.person("open")
+    await node.act("comment", 3, body="/fix")
+    assert len(await node.drafts()) == 1
+    answer = (await node.answers(3))[-1]
+    assert limits in answer
+    assert f"pulls.{setting}" in answer
+    node.start(**{setting: 2})
+    await node.work()
+    assert len(await node.drafts()) == 2

@@ -74,6 +74,7 @@ class Reason(Enum):
     PULL_READY = "a pull request is ready for review"
     PULL_WAITS = "a fix waits for an approval; read its diff, and comment /approve"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"
+    PULL_WORKED = "a merged fix has worked, because its error was not seen for seven days"
     # never again
     NOT_PLANNED = "closed as not planned; for a new issue: aggregator refile"
     GONE = "its issue was deleted; for a new one: aggregator refile"

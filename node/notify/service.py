@@ -157,7 +157,7 @@ class Notifier:
         self._wake.set()
 
     def on_pull(self, outcome: Outcome) -> None:
-        """A pull request needs a person."""
+        """A pull request needs a person, or a merged fix has worked."""
         self._pulls.append(News(PULL, outcome))
         self._wake.set()
 

@@ -46,7 +46,7 @@ NO_COUNTERPART = {
     "github_token": "a token is never stored; give the node GITHUB_TOKEN",
     "min_confidence": "every failure gets an issue; pulls.min_confidence limits only coding agents",
     "pr_settings.create_draft": "pull requests always begin as drafts",
-    "notifications.on_fix_completed": "the issue closes instead",
+    "notifications.on_fix_completed": "the event `pull` in notify.events includes a fix that has worked",
 }
 VARIABLES = tuple(name for name in (*SAME, *SWITCHES, *NO_COUNTERPART) if name.isupper())
 SECTIONS = ("rate_limits", "pr_settings", "issue_settings", "notifications", "error_patterns")

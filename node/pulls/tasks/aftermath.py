@@ -14,7 +14,7 @@ from aggregator.issues.task import Outcome, RetryState
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.comments.approval import find_news, read_shown
 from aggregator.pulls.following.merges import Merge, list_merges, note_commit
-from aggregator.pulls.following.outcome import NEWS_AGE, ReturnRules, judge_outcome, tell_outcome
+from aggregator.pulls.following.outcome import NEWS_AGE, QUIET, ReturnRules, judge_outcome, tell_outcome
 from aggregator.pulls.reverts.breakage import find_breakage
 from aggregator.pulls.reverts.revert import revert_breakage
 from aggregator.pulls.reverts.reverted import revert_group
@@ -37,7 +37,7 @@ log = structlog.get_logger("pulls")
 
 
 class MergeFollower:
-    """`notify`: gets reverts that wait for an approval."""
+    """`notify` gets the fixes that have worked, and the reverts that wait for an approval."""
 
     def __init__(
         self, context: Context, known: Knowledge, issues: IssueService, notify: Callable[[Outcome], None]
@@ -67,6 +67,10 @@ class MergeFollower:
         rules = ReturnRules(self._settings.policy, settings.closing_grace, self._issues.window, watched)
         if outcome := await run_in_slices(judge_outcome(merge, self._known, rules, self._clock.now())):
             await self._run(tell_outcome(merge, outcome, settings))
+        if outcome == QUIET:  # The fleet has now recorded the outcome, so no other filer repeats this.
+            self._notify(
+                Outcome(merge.group, merge.repository, "filed", Reason.PULL_WORKED, merge.number)
+            )
         return bool(outcome)
 
     async def _watch_jobs(self, merge: Merge) -> None:

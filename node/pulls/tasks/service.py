@@ -46,7 +46,7 @@ log = structlog.get_logger("pulls")
 class PullService:
     """Tell it the outcomes of each run of issues, and `run` it.
 
-    `folder`: for the files of a repository, while they are needed. `notify`: gets pull requests that need a person.
+    `folder`: for the files of a repository, while they are needed. `notify` gets the news about pull requests.
     """
 
     def __init__(

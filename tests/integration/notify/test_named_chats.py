@@ -5,7 +5,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from aggregator.counts.history import DAY
 from aggregator.counts.page import Page, PageKey, write_body
+from aggregator.issues.task import Outcome
 from aggregator.notify import Event
 from aggregator.notify.turns import TURN, Turns
 from aggregator.reason import Reason
@@ -151,6 +153,26 @@ async def test_issue_is_announced_only_for_the_occurrences_that_count(server, tm
         (name(1), 3, ["production"], [""]),
         (name(2), 1, ["staging"], ["dev"]),
     ]
+
+
+async def test_rules_route_a_fix_that_has_worked_by_the_counts_of_a_week_ago(server, tmp_path):
+    async with machine(
+        tmp_path, chats=f"billing={address_of(server, 'billing')}", events="pull"
+    ) as made:
+        (ledger, history, shared), rule = made.known, Rule(service="billing", chats=("billing",))
+        shared.put_decision(shared.decide("rule", rule.name, rule.as_value(), ALICE.peer))
+        then = int(NOW // WINDOW) * WINDOW - 8 * DAY
+        tallies = [tally(1, 5, service="billing", first=then + 1.0, last=then + 1.0)]
+        ledger.put(Page(PageKey(ALICE, then, 0), 1, write_body(tallies)), tallies)
+        ledger.set_lookback(then + DAY, then + 7 * DAY)
+        history.put(history.add_up([(key, ledger.tallies_of(key)) for key in ledger.expired()]))
+        ledger.drop(ledger.expired())
+        made.notifier.on_pull(Outcome(name(1), "acme/shop", "filed", Reason.PULL_WORKED, 7))
+        await until(lambda: made.sent)
+    assert not ledger.groups()
+    assert "A merged fix has worked" in text_in(server, "billing")
+    assert "service billing · on " in text_in(server, "billing")
+    assert "acme/shop/issues/7" in text_in(server, "billing")
 
 
 async def test_only_the_refused_recipient_gets_a_message_again(server):

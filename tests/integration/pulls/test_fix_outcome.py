@@ -7,6 +7,7 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.listing import DAY
+from aggregator.reason import Reason
 from tests.integration.mender import mending
 from tests.integration.merged_fix import ISSUE, PULL, fail, merge_fix, pass_time, said
 from tests.unit.pull_desk import FIX
@@ -27,6 +28,10 @@ async def outcomes_after(node, days, release=None):
     return [words for words in (QUIET, RETURNED) for _ in await said(node, words)]
 
 
+def list_worked(node):
+    return [each.number for each in node.news if each.reason is Reason.PULL_WORKED]
+
+
 @pytest.mark.long
 async def test_quiet_week_is_told_once_despite_a_lost_answer_and_a_restart(node):
     await merge_fix(node)
@@ -37,6 +42,7 @@ async def test_quiet_week_is_told_once_despite_a_lost_answer_and_a_restart(node)
     assert await outcomes_after(node, 1) == [QUIET]
     assert (await node.world.issues())[0]["state"] == "closed"
     assert await outcomes_after(node, 1, "2.0") == [QUIET]
+    assert list_worked(node) == [PULL]
 
 
 @pytest.mark.parametrize("release", ["2.0", ""])
@@ -48,6 +54,7 @@ async def test_return_is_told_once_and_offers_both_commands(node, release):
     (text,) = await said(node, RETURNED)
     assert "`/fix`" in text
     assert "`/revert`" in text
+    assert list_worked(node) == []
 
 
 @pytest.mark.long

@@ -487,7 +487,7 @@ class SaveOrder(Call[None], frozen=True):
 
 
 class Head(NamedTuple):
-    """The newest commit of the default branch."""
+    """The newest commit of a branch."""
 
     branch: str
     sha: str
@@ -504,6 +504,8 @@ class IssueEvent(NamedTuple):
 
 
 class ReadHead(Call[Head], frozen=True):
+    """Read the newest commit of the default branch."""
+
     repository: str
 
 

@@ -107,7 +107,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         """A short name for its line of history: a branch, or all tags that differ only in numbers."""
         if self.is_tag:
             return TAGS + short_hash(mask_numbers(self.branch), 4)
-        return "" if self.on_default else short_hash(self.branch, 5)
+        return "" if self.on_default else hash_branch(self.branch)
 
     @property
     def title_key(self) -> str:
@@ -199,6 +199,11 @@ class Scope(NamedTuple):
 
 def workflow_key(path: str) -> str:
     return short_hash(path, 16)
+
+
+def hash_branch(name: str) -> str:
+    """The `branch_key` of a branch other than the default one."""
+    return short_hash(name, 5)
 
 
 def mask_numbers(text: str) -> str:

@@ -86,7 +86,7 @@ def why_no_fix(facts: JobFacts, default_branch: str) -> str:
     if not facts.fix:
         return FIX_IS_OFF
     if facts.branch not in ("", default_branch):
-        return "fixes are made only for the default branch"
+        return "only the default branch gets a fix without `/fix`"
     return ""
 
 

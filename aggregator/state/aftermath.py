@@ -25,3 +25,4 @@ class Aftermath(msgspec.Struct, frozen=True, omit_defaults=True):
     cleared: tuple[int, ...] = ()  # ids of red runs of the merge that justify no revert
     is_harmless: bool = False  # all runs of the merge have ended, and none justifies a revert
     revert: RevertOrder | None = None  # the latest one
+    branch: str = ""  # The fix was merged into this branch. It is empty for the default branch.

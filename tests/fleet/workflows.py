@@ -29,8 +29,10 @@ class Workflows:
     def _steer(self, path, body, method="POST"):
         return self.shop.hub.steer(path, {"repository": self.shop.name, **body}, method)
 
-    def push(self, files=None):
-        return self._steer("/commits", {"files": files or {"version": secrets.token_hex(4)}})["sha"]
+    def push(self, files=None, **fields):
+        return self._steer("/commits", {"files": files or {"version": secrets.token_hex(4)}, **fields})[
+            "sha"
+        ]
 
     def run(self, conclusion, ago=0, **fields):
         """A run on the newest commit, which began `ago` seconds ago."""

@@ -42,7 +42,7 @@ class Mender:
     sample = ErrorRecord(type="ZeroDivisionError", message="division by zero")
     fix = None  # of a fixer
     failing = ()  # fixers whose change fails its check
-    filing_variables = "false"
+    filing_variables = watches_ci = "false"
     path = ""  # that every fix changes; empty: each changes another one
 
     def __init__(self, world, store, state, folder):
@@ -59,6 +59,7 @@ class Mender:
         variables |= {"AGGREGATOR_FILING_ISSUES": "true", "AGGREGATOR_GITHUB_REPOSITORY": SHOP}
         variables |= {"HOME": "/nonexistent", "OPENAI_API_KEY": key}
         variables["AGGREGATOR_FILING_VARIABLES"] = self.filing_variables
+        variables["AGGREGATOR_CI_ENABLED"] = self.watches_ci
         settings = LiveSettings(load(None, variables), variables)
         context = Context(settings, self.store, self.clock, "alice")
         access = GitHubAccess(settings, self.clock)

@@ -84,8 +84,12 @@ def renew(
     requests: Sequence[RoundRequest],
     now: float,
     is_made: bool = False,
+    branch: str = "",
 ) -> list[Change]:
-    """The decisions that start an attempt with the words of `requests`. `is_made`: its change is stored already."""
+    """The decisions that start an attempt with the words of `requests`. `is_made`: its change is stored already.
+
+    `branch` is the base of the draft that this attempt replaces.
+    """
     repository, names = issue.repository, joined(shared, group)
     series = recurring.read_round(shared, group, repository).number
     ended = {
@@ -93,7 +97,9 @@ def renew(
         for name, each in records(shared, repository).items()
         if name in names and each.number
     }
-    changes = [each for each in request_fix(shared, issue, now) if each[0] != kinds.PULL.name]
+    changes = [
+        each for each in request_fix(shared, issue, now, branch=branch) if each[0] != kinds.PULL.name
+    ]
     for name in sorted({group, *ended}) if ended else ():
         last = recurring.read_round(shared, name, repository)
         changes.append(
@@ -135,7 +141,7 @@ def answer_taken(
             yield from reply(repository, elsewhere, "end", _describe_attempt(record, number), settings)
             yield from mark_answered(shared, repository, group, requests)
         elif not recurring.is_fixable(shared, group, repository):
-            text = "There is no new draft, because this failure no longer breaks the default branch."
+            text = "There is no new draft, because this failure no longer breaks its branch."
             yield from answer(shared, repository, requests, text, settings)
 
 

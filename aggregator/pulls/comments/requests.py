@@ -30,6 +30,7 @@ from aggregator.issues.triage.comments import Command, Order, find_groups
 from aggregator.issues.triage.orders import read_issue_name
 from aggregator.pulls.calls import ListLabelled, ListReviews, ReadPull
 from aggregator.pulls.comments.approval import approve_by_comment
+from aggregator.pulls.proposing.bases import choose_base
 from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.pulls.reverts.reverted import NO_ROUND, REVERT_PREFIX, is_revert
 from aggregator.pulls.rounds.conversation import (
@@ -120,13 +121,19 @@ def issue_of(shared: SharedState, group: str, repository: str) -> int:
     return filed_number(group, repository, shared) or (request.number if request else 0)
 
 
-def request_fix(shared: SharedState, issue: Issue, now: float, event: int = 0) -> list[Change]:
-    """The decisions that make the filer look for a fix, also if it has refused one before."""
+def request_fix(
+    shared: SharedState, issue: Issue, now: float, event: int = 0, branch: str = ""
+) -> list[Change]:
+    """The decisions that make the filer look for a fix, also if it has refused one before.
+
+    The fix of a CI failure changes `branch`, or else the branch of the latest failure.
+    """
     repository = issue.repository
     group = group_of(shared, repository, issue.number)
     old = read_request(shared, group, repository) or FixRequest(0, "", int(now), count=0)
     title = truncate(redact_public(issue.title), TITLE_BYTES)
-    request = FixRequest(issue.number, title, old.at, event or old.event, old.count + 1)
+    base, turn = choose_base(shared, group, repository, branch)
+    request = FixRequest(issue.number, title, old.at, event or old.event, old.count + 1, base, turn)
     changes: list[Change] = [kinds.REQUEST.change(group, repository, value=request)]
     if find_record(shared, group, repository)[1].state in ("none", "refused"):
         changes.append(kinds.PULL.change(group, repository, value=None))
@@ -175,8 +182,12 @@ def why_unfixable(shared: SharedState, group: str, issue: Issue) -> str:
         return "A missed run gets no fix, because no code has failed. Check what starts the job."
     if (error := find_error(shared, [group])) and not error.workflow:
         return "An outage gets no fix, because its cause is outside the repository."
-    if not is_fixable(shared, group, issue.repository):
-        return "A CI failure gets a fix only while it breaks the default branch, and not if it is flaky."
+    other_branch, _ = choose_base(shared, group, issue.repository)
+    if not other_branch and not is_fixable(shared, group, issue.repository):
+        return (
+            "A CI failure gets a fix only while it breaks the branch on which it last occurred, "
+            "and not if it is flaky or on a tag."
+        )
     return ""
 
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.ci.states.shared import find_error
-from aggregator.github import Call, Issue, ReadIssue, Steps, ask, try_ask
+from aggregator.github import Call, Issue, ReadHead, ReadIssue, Steps, ask, try_ask
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings
@@ -139,7 +139,9 @@ def note_commit(merge: Merge, listed: Pulls) -> Steps[None]:
     pull = next((each for each in listed.pulls if each.number == merge.number), None)
     pull = pull or (yield from ask(ReadPull(merge.repository, merge.number)))
     if pull.merge_commit:
-        yield from merge.note(commit=pull.merge_commit)
+        default = yield from ask(ReadHead(merge.repository))
+        branch = "" if pull.base == default.branch else pull.base
+        yield from merge.note(commit=pull.merge_commit, branch=branch)
 
 
 def find_parent(repository: str, number: int, merge_commit: str) -> Steps[str]:

@@ -12,7 +12,6 @@ outage |
 from collections.abc import Collection
 from typing import NamedTuple
 
-from aggregator.ci.runs import JOB_CHARS
 from aggregator.ci.states.shared import find_error
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.github import Steps
@@ -29,6 +28,7 @@ from aggregator.issues.task import FilingSettings
 from aggregator.pulls.causes.report import MERGED
 from aggregator.pulls.comments.requests import PREFIX
 from aggregator.pulls.following.merges import Merge
+from aggregator.pulls.proposing.bases import list_red
 from aggregator.state import joined
 from aggregator.state.ci import CiError
 from aggregator.state.closing import Closing
@@ -58,7 +58,7 @@ def judge_outcome(merge: Merge, known: Knowledge, rules: ReturnRules, now: float
         return UNTOLD
     if error := find_error(known.shared, joined(known.shared, group)):
         outcome = (
-            judge_runs(error, at, merge.aftermath.commit, now)
+            judge_runs(error, at, merge.aftermath.commit, now, merge.aftermath.branch)
             if error.repository in rules.watched
             else ""
         )
@@ -70,9 +70,9 @@ def judge_outcome(merge: Merge, known: Knowledge, rules: ReturnRules, now: float
     return "" if any(each.state in ("muted", "covered") for each in verdicts) else RETURNED
 
 
-def judge_runs(error: CiError, merged_at: int, commit: str, now: float) -> str:
-    """A run that began before the merge lacks the fix. So may a re-run, and a run on another branch."""
-    red = [position for job, position in error.red.items() if len(job) == JOB_CHARS]
+def judge_runs(error: CiError, merged_at: int, commit: str, now: float, base: str = "") -> str:
+    """A run that began before the merge lacks the fix. So may a re-run, and a run on a branch other than `base`."""
+    red = list_red(error, base)
     has_fix = any(each.attempt == 1 and each.started > merged_at for each in red)
     if error.phase == "broken" and (has_fix or error.has_occurred_on(commit)):
         return RETURNED

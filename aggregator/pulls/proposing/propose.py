@@ -43,6 +43,7 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.comments.shown_diff import WORKFLOW_ROOM
 from aggregator.pulls.fix import Checked
 from aggregator.pulls.fixers.engine import ENGINE
+from aggregator.pulls.proposing.bases import list_rivals
 from aggregator.pulls.proposing.description import FILES, explain_in_commit
 from aggregator.pulls.proposing.proposal import (
     PATH_CHARS,
@@ -190,7 +191,7 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
         )
     every = records(shared, bundle.repository)
     own = every.get(bundle.group, PullRecord("none"))
-    if number := find_conflict(checked.changes, (each for each in every.values() if each is not own)):
+    if number := find_conflict(checked.changes, list_rivals(shared, bundle.group, bundle.repository)):
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
     of_job = find_pulls_of_job(shared, bundle.group, bundle.repository)

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from aggregator.ci.states.shared import find_error
 from aggregator.github import Steps, save_decision
 from aggregator.pulls.calls import Pulls
+from aggregator.pulls.proposing.bases import find_base
 from aggregator.pulls.proposing.restraint import records
-from aggregator.schedules.entries import is_job
 from aggregator.state import PullRecord, SharedState, joined, kinds
 from aggregator.state.ci import PullRound
 
@@ -22,14 +22,8 @@ def read_round(shared: SharedState, group: str, repository: str) -> PullRound:
 
 
 def is_fixable(shared: SharedState, group: str, repository: str) -> bool:
-    """False for a missed run, an outage, and a CI failure that is flaky, over, or not on the default branch."""
-    if is_job(shared, group):
-        return False
-    error = find_error(shared, joined(shared, group))
-    if error is None:
-        return True
-    is_here = error.repository == repository.lower() and error.on_default and bool(error.workflow)
-    return is_here and error.phase == "broken"
+    """False for a missed run, an outage, and a CI failure that is flaky, over, or has no base."""
+    return find_base(shared, group, repository) is not None
 
 
 def find_pulls_of_job(shared: SharedState, group: str, repository: str) -> Iterator[PullRecord]:

@@ -38,6 +38,8 @@ class Series(NamedTuple):
 def find_breakage(merge: Merge, scope: Scope, new_analyzer: NewAnalyzer, now: float) -> Steps[str]:
     """The evidence as Markdown; empty if there is none so far. Logs are read only once for each red run."""
     after, age = merge.aftermath, now - merge.fix.at
+    if after.branch:  # The fleet reverts by itself only on the default branch.
+        return ""
     if after.revert or after.is_harmless or age > WATCHED or len(after.cleared) >= MOST_CLEARED:
         return ""
     checks = (yield from ask(ListChecks(merge.repository, after.commit))).checks

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import Compute, ReadHead, Rejected, Steps, ask
+from aggregator.github import Compute, Rejected, Steps, ask
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import Pulls, ReadPull
 from aggregator.pulls.causes.report import MERGED
@@ -15,6 +15,7 @@ from aggregator.pulls.comments.renew import open_issue
 from aggregator.pulls.comments.requests import bundle_of
 from aggregator.pulls.fix import Fix, NoFix
 from aggregator.pulls.following.merges import Merge, find_parent, list_merges
+from aggregator.pulls.proposing.bases import read_base
 from aggregator.pulls.proposing.choose import count_room
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.propose import save, settle
@@ -101,7 +102,7 @@ def _prepare(merge: Merge, order: RevertOrder, attempt: RevertAttempt) -> Steps[
     if not commit:
         raise NoFix("GitHub does not name the commit that merged it")
     parent = merge.aftermath.parent or (yield from find_parent(repository, number, commit))
-    head = yield from ask(ReadHead(repository))
+    head = yield from read_base(repository, merge.aftermath.branch)
     undo = yield from read_undo(repository, parent, commit, head.sha)
     # The title of the fix stays out: it may quote an error, or contain words that close the issue.
     title = f"{'Partly revert' if undo.kept else 'Revert'} pull request {number}"

@@ -71,7 +71,7 @@ def read_undo(repository: str, parent: str, merge: str, head: str) -> Steps[Undo
 def why_useless(paths: list[str], kept: Mapping[str, str]) -> str:
     """Why a revert of these paths takes nothing back; empty: it does. Removing only the test is no revert."""
     if not kept:
-        return "" if paths else "the default branch no longer has its changes"
+        return "" if paths else "the branch no longer has its changes"
     if paths and (_has_code(paths) or not _has_code(kept)):
         return ""
     names = [f"{code_span(brief(path))} ({why})" for path, why in kept.items()]

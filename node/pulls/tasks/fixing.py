@@ -51,7 +51,7 @@ class Workshop(NamedTuple):
 
 
 class Files(NamedTuple):
-    """The files of the default branch."""
+    """The files of the branch that a fix changes."""
 
     head: Head
     checkout: Checkout
@@ -124,7 +124,8 @@ class Fixing(NamedTuple):
     ) -> tuple[Fix | None, str]:
         """A fix, or why there is none. `issue`: a person has asked for the fix there."""
         job = read_facts(sample)
-        if job and (why := why_no_fix(job, files.head.branch)):
+        # A request has chosen the branch already, and the sample may come from any branch with this error.
+        if job and (why := why_no_fix(job, job.branch if issue else files.head.branch)):
             return None, why
         own = await trio.to_thread.run_sync(self.workshop.find_category, sample)
         if own and not own.fix:

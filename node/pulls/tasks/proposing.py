@@ -16,6 +16,7 @@ from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.proposing import copilot
+from aggregator.pulls.proposing.bases import find_base
 from aggregator.pulls.proposing.choose import OUTAGE, choose, count_room, due_groups, why_paused
 from aggregator.pulls.proposing.propose import (
     MANUAL,
@@ -92,8 +93,14 @@ class Proposer:
         )
         due = await self._choose(repository) if room > 0 else []
         due = [group for group in due if not awaits_run(self._shared, group, repository, listed)]
-        if due and (files := await self._download(repository, due)):
-            for group in sorted(due, key=lambda group: group not in asked):
+        due.sort(key=lambda group: group not in asked)
+        bases = {group: find_base(self._shared, group, repository) or "" for group in due}
+        files, downloaded = None, None
+        for group, base in bases.items():
+            if base != downloaded:  # There is one archive, so another base replaces it.
+                same = [each for each in due if bases[each] == base]
+                files, downloaded = await self._download(repository, base, same), base
+            if files:
                 asked.pop(group, None)
                 room -= await self._take_up(repository, group, files, listed)
                 if room <= 0 or has_news():
@@ -102,9 +109,9 @@ class Proposer:
             text = f"The fix waits, because {describe_limits(tools.filing.draft_limits)}."
             await self._drive(reply(repository, requests, "waits", text, tools.filing))
 
-    async def _download(self, repository: str, due: list[str]) -> Files | None:
+    async def _download(self, repository: str, base: str, due: list[str]) -> Files | None:
         try:
-            return await self._tools.download(repository)
+            return await self._tools.download_base(repository, base)
         except (Rejected, self._tools.workshop.trouble) as error:
             if isinstance(error, Rejected) and error.stops:
                 raise
@@ -178,7 +185,9 @@ class Proposer:
         repository, group = place = task.repository, task.group
         settings = self._tools.filing
         has_copilot = repository.lower() in map(str.lower, self._tools.config.copilot)
-        if has_copilot and isinstance(made, NoProposal) and made.why.startswith((NO_FIXER, UNFIT)):
+        # Copilot always works on the default branch.
+        may_hand_over = has_copilot and not find_base(self._shared, group, repository)
+        if may_hand_over and isinstance(made, NoProposal) and made.why.startswith((NO_FIXER, UNFIT)):
             why = why_paused(copilot.COPILOT, self._shared, repository, task.now)
             made = NoProposal(why, copilot.COPILOT, is_paused=True)
         if isinstance(made, Proposal):

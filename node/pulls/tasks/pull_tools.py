@@ -13,6 +13,7 @@ from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
 from aggregator.pulls.comments import approval
 from aggregator.pulls.following.follow import OpenPull
+from aggregator.pulls.proposing.bases import read_base
 from aggregator.pulls.proposing.choose import make_task
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, kinds
@@ -102,6 +103,10 @@ class PullTools:
             lambda path: self.github.read_history(repository, at.sha, path),
             lambda path: self.github.read_date(repository, at.sha, path),
         )
+
+    async def download_base(self, repository: str, base: str) -> Files:
+        """The newest files of the branch `base`, or of the default branch if that name is empty."""
+        return await self.download(repository, await self.drive(read_base(repository, base)))
 
     def report(self, this: OpenPull, now: PullRecord, is_ready: bool = False) -> None:
         """Log a change of state, and notify if it needs a person."""

@@ -143,7 +143,7 @@ class RoundRunner:
         if not pull.open or not (dialogue.requests or is_automatic):
             return
         if not dialogue.requests and not has_agent:
-            await self._remake()
+            await self._remake(pull)
             return
         if not dialogue.requests and dialogue.standing.only_apps_failed:
             await self._give_up(without_log=dialogue.standing.failed)
@@ -176,10 +176,10 @@ class RoundRunner:
             if not (running.replaces or briefing.words or briefing.red):
                 raise Refusal(NO_FACTS)
         if running.replaces:
-            await self._replace(running, briefing)
+            await self._replace(running, pull, briefing)
         elif self._tools.has_agent(self._repository):
             await self._revise(running, pull, briefing)
-        elif not briefing.words and dialogue.is_red and await self._remake():
+        elif not briefing.words and dialogue.is_red and await self._remake(pull):
             await self._drive(
                 dialogue.end(f"Pushed {dialogue.record.head} to #{pull.number}.", is_pushed=True)
             )
@@ -258,13 +258,14 @@ class RoundRunner:
         )
         return True
 
-    async def _remake(self) -> bool:
+    async def _remake(self, pull: Pull) -> bool:
         """Without an agent, a fixer makes its change again from the current code. Returns whether that differs."""
         tools, dialogue, proposal = self._tools, self._dialogue, None
         before = dialogue.record
         try:
             if before.fixer != ENGINE and not dialogue.conversation.is_revised:
-                task, files = await self._task(self._group), await tools.download(self._repository)
+                task = await self._task(self._group)
+                files = await tools.download_base(self._repository, pull.base)
                 proposal = await self._make(task, files, None, before.head)
         except Refusal as refusal:
             log.warning("could not make a fix again", group=self._group, reason=refusal.why)
@@ -279,7 +280,7 @@ class RoundRunner:
 
     # A new draft after a conflict
 
-    async def _replace(self, running: Round, briefing: Briefing) -> None:
+    async def _replace(self, running: Round, pull: Pull, briefing: Briefing) -> None:
         """The old draft stays open until the new change has passed its check."""
         tools, dialogue, repository = self._tools, self._dialogue, self._repository
         issue = await self._drive(open_issue(tools.shared, repository, dialogue.successor))
@@ -295,7 +296,7 @@ class RoundRunner:
             )
         task = await self._task(dialogue.successor)
         task = replace(task, round=task.round + 1, request=task.request + 1)  # as after `renew`
-        proposal = await self._make(task, await tools.download(repository), told, "")
+        proposal = await self._make(task, await tools.download_base(repository, pull.base), told, "")
         held = hold_back(proposal, tools.shared, tools.config.protected)
         if held and held.state == "refused":
             raise Refusal(held.why, proposal.checked)
@@ -321,7 +322,7 @@ class RoundRunner:
             requests = [*dialogue.earlier, *dialogue.requests]
             is_paid = bool(running and running.runs != dialogue.hash_runs())
             changes = renew(
-                tools.shared, dialogue.successor, issue, requests, tools.clock.now(), is_paid
+                tools.shared, dialogue.successor, issue, requests, tools.clock.now(), is_paid, pull.base
             )
             await self._drive(save_renewal(issue, requests, changes))
 

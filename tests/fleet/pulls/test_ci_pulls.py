@@ -46,6 +46,34 @@ def test_failure_that_returns_after_a_merge_gets_a_new_pull_request_and_a_flaky_
 
 
 @pytest.mark.long
+def test_failure_on_a_release_branch_gets_a_draft_against_that_branch_after_a_comment(start, shop):
+    def pulls():
+        return shop.github.get("pulls?state=all").json()
+
+    ci, release = Workflows(shop), "release/1.2"
+    commit = ci.push(
+        {"build.sh": "#!/bin/sh\n"}, branch=release
+    )  # The default branch lacks this script.
+    settings = {"ci.enabled": True, "ci.interval": "200ms", "ci.branches": ["release/*"]}
+    node = start({**BY_HAND, **settings, "pulls.repositories": shop.name})
+    shop.wait_request("GET", "actions/runs$", 2)
+    ci.run("failure", branch=release, sha=commit, log=job_log("Error: spawn /app/build.sh EACCES"))
+    eventually(shop.issues, "the issue", shown=node.story)
+
+    shop.act("comment", 1, body="/fix", login="writer", permission="push")
+    eventually(pulls, "the draft", shown=node.story)
+    (pull,) = pulls()
+    assert (pull["draft"], pull["base"]["ref"]) == (True, release)
+    assert [each["filename"] for each in shop.github.get("pulls/2/files").json()] == ["build.sh"]
+
+    shop.act("ready", 2)
+    shop.act("merge", 2)
+    assert shop.issue(1)["state"] == "open"
+    ci.run("success", branch=release, sha=release)
+    eventually(lambda: shop.issue(1)["state"] == "closed", "the closed issue", shown=node.story)
+
+
+@pytest.mark.long
 def test_removed_step_returns_to_a_workflow_that_the_schema_refuses(start, shop):
     def find_comment():
         return next((text for text in map(comments, shop.open_issues()) if "approve" in text), "")

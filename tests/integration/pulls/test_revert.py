@@ -1,6 +1,7 @@
 """Reverts that people order, and those that the fleet proposes."""
 
 import pytest
+from msgspec.structs import replace
 
 from aggregator.issues.listing import DAY, HOUR
 from aggregator.pulls.calls import PushCommit, branch_of
@@ -9,6 +10,7 @@ from aggregator.pulls.comments.requests import find_requests
 from aggregator.pulls.fix import Change
 from aggregator.pulls.reverts.reverted import read_aftermath, read_outcome
 from aggregator.reason import Reason
+from aggregator.state import kinds
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending
 from tests.integration.merged_fix import (
@@ -294,6 +296,17 @@ async def test_fleet_proposes_one_revert_with_its_evidence(node):
     await node.work()
     assert (node.record(REVERT).state, len(await node.world.issues())) == ("rejected", 3)
     assert "#4 proposes" in await order(node)
+
+
+@pytest.mark.long
+async def test_fleet_never_reverts_a_merge_into_another_branch(node):
+    await run(node, "green", sha=await merge_fix(node))
+    await node.work()
+    after = replace(read_aftermath(node.state.shared, SHOP, PULL), branch="release/1.2")
+    await node.state.decide(*kinds.AFTERMATH.change(PULL, SHOP, value=after))
+    await run(node, "red red")
+    await node.work()
+    assert (node.record(REVERT), await node.drafts()) == (None, [])
 
 
 @pytest.mark.long

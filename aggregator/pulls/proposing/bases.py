@@ -70,8 +70,9 @@ def _is_broken_in(error: CiError, repository: str) -> bool:
 
 def read_base(repository: str, base: str) -> Steps[Head]:
     """Returns the newest commit of a base. Raises `Rejected` if that branch was deleted."""
-    if not base:
-        return (yield from ask(ReadHead(repository)))
+    default = yield from ask(ReadHead(repository))
+    if base in ("", default.branch):
+        return default
     if sha := (yield from ask(ReadRef(repository, f"heads/{base}"))):
         return Head(base, sha)
     raise Rejected(Reason.REJECTED, f"the branch {base} no longer exists")

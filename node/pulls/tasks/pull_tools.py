@@ -105,7 +105,7 @@ class PullTools:
         )
 
     async def download_base(self, repository: str, base: str) -> Files:
-        """The newest files of the branch `base`, or of the default branch if that name is empty."""
+        """The newest files of the branch `base`. An empty name means the default branch."""
         return await self.download(repository, await self.drive(read_base(repository, base)))
 
     def report(self, this: OpenPull, now: PullRecord, is_ready: bool = False) -> None:

@@ -46,8 +46,20 @@ _INSTALL = """\
         env:
           # An address that pip can install, such as git+https://HOST/OWNER/REPO@COMMIT
           PACKAGE: %(package)s
+          # Only a private repository needs this secret: a token that may read its contents.
+          PACKAGE_TOKEN: ${{ secrets.%(variable)s_TOKEN }}
         run: |
-          pip install "error-aggregator[ci] @ ${PACKAGE:?set the variable %(variable)s}"
+          if [ -n "$PACKAGE_TOKEN" ]; then
+            # Git reads the token from this step's environment. The empty helper keeps it out of any store.
+            export GIT_CONFIG_COUNT=2 GIT_CONFIG_KEY_0=credential.helper GIT_CONFIG_VALUE_0=
+            export GIT_CONFIG_KEY_1=credential.helper
+            export GIT_CONFIG_VALUE_1='!echo username=x-access-token; echo "password=$PACKAGE_TOKEN" #'
+          fi
+          # The virtual environment hides these packages from your project's checks.
+          venv="$RUNNER_TEMP/error-aggregator"
+          python -m venv "$venv"
+          "$venv/bin/pip" install "error-aggregator[ci] @ ${PACKAGE:?set the variable %(variable)s}"
+          echo "$venv/bin" >> "$GITHUB_PATH"
 """
 _CHECKOUT = """\
       - uses: actions/checkout@v6 # only for your file of patterns

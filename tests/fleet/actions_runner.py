@@ -1,7 +1,7 @@
 """Runs the commands of `ci template --fix` against the stand-in.
 
 Each job has its own folders, only the variables of the template, and a token with its `permissions`.
-`sudo` and `pip` do nothing, and artifacts are copied.
+`sudo` does nothing, `python -m venv` makes an environment whose `pip` does nothing, and artifacts are copied.
 """
 
 import os
@@ -20,7 +20,7 @@ from tests.integration.programs import ROOT
 PROGRAMS = {
     "aggregator": f'PYTHONPATH="{ROOT}" exec "{sys.executable}" -m aggregator "$@"',
     "sudo": "",
-    "pip": "",
+    "python": 'mkdir -p "$3/bin" && ln -s /bin/true "$3/bin/pip"',
 }
 
 
@@ -86,6 +86,7 @@ class ActionsRunner(Workflows):
             "RUNNER_TEMP": home,
             "RUNNER_TOOL_CACHE": home,
             "GITHUB_OUTPUT": outputs,
+            "GITHUB_PATH": home / "path",
             "GITHUB_REPOSITORY": self.shop.name,
             "GITHUB_EVENT_NAME": self.event,
             "GITHUB_RUN_ATTEMPT": str(attempt),

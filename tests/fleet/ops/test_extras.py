@@ -120,15 +120,19 @@ def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop
     red, workflow = ci.red(), YAML(typ="safe").load(text)
     context = {
         "vars.ERROR_AGGREGATOR_PACKAGE": wheel.as_uri(),
+        "secrets.ERROR_AGGREGATOR_PACKAGE_TOKEN": "",
         "github.event.workflow_run.id || inputs.run_id": str(red["id"]),
         "github.token": ci.token("installation", "github-actions[bot]", **workflow["permissions"]),
         "github.api_url": shop.hub.url,
         "github.repository": shop.name,
     }
     user.environment |= {"GITHUB_REPOSITORY": shop.name, "AGGREGATOR_GITHUB_WRITE_INTERVAL": "1ms"}
+    user.environment |= {"RUNNER_TEMP": str(tmp_path), "GITHUB_PATH": f"{tmp_path}/path"}
     for step in workflow["jobs"]["report"]["steps"][1:]:  # the first one provides Python
         variables = {name: context[value.strip("${ }")] for name, value in step["env"].items()}
         output = user.run(step["run"], **variables)
+        user.environment["PATH"] = f"{(tmp_path / 'path').read_text().strip()}:{os.defpath}"
+    assert "No module named" in user.run(f"{user.programs}/python -c 'import msgspec'", status=1)
     (issue,) = shop.issues()
     assert output.endswith("/issues/1: created\n")
     assert "assert 41 == 42" in issue["body"]

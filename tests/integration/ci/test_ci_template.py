@@ -1,6 +1,7 @@
 """`aggregator ci template` in a checkout."""
 
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -58,10 +59,36 @@ def test_only_the_job_that_cannot_write_gets_secrets_and_the_sandbox(folder):
         assert "${{" not in step.get("run", "")
         assert "cache" not in f"{action} {options}"
         assert "checkout" not in action or options["persist-credentials"] is False
+        if step.get("name") == "Install error-aggregator":
+            assert step["env"].pop("PACKAGE_TOKEN") == "${{ secrets.ERROR_AGGREGATOR_PACKAGE_TOKEN }}"
+    assert "PACKAGE_TOKEN }}" not in str(workflow)
     assert workflow["jobs"].pop("fix")["permissions"] == {"contents": "read"}
     assert "secrets." not in str(workflow)
     for profile_or_command in APPARMOR_REMEDY.split("`")[1::2]:
         assert profile_or_command in text
+
+
+def test_git_gets_the_token_of_a_private_copy_and_nothing_prints_or_stores_it(folder, tmp_path):
+    workflow = YAML(typ="safe", pure=True).load(template(CLI, fix=True).text)
+    install, token = workflow["jobs"]["fix"]["steps"][1]["run"], "the-token-of-the-copy"
+    (tmp_path / ".gitconfig").write_text("[credential]\nhelper = store\n")
+    # Like a clone, this pip asks git for the credentials, and then reports that they have worked.
+    pip = tmp_path / "error-aggregator/bin/pip"
+    pip.parent.mkdir(parents=True)
+    pip.write_text(
+        "#!/bin/sh -e\nanswer=$(echo url=https://git.invalid | git credential fill)\n"
+        'echo "$answer" | grep -qx "password=$PACKAGE_TOKEN"\n'
+        'echo "$answer" | git credential approve\necho "$@"\n'
+    )
+    pip.chmod(0o755)
+    variables = {"PATH": os.environ["PATH"], "HOME": tmp_path, "RUNNER_TEMP": tmp_path}
+    variables |= {"GITHUB_PATH": tmp_path / "path", "PACKAGE": "git+https://git.invalid/copy"}
+    variables |= {"PACKAGE_TOKEN": token, "GIT_TERMINAL_PROMPT": "0"}
+    script = f"python() {{ :; }}\n{install}"
+    done = subprocess.run(["bash", "-ec", script], env=variables, text=True, capture_output=True)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout == "install error-aggregator[ci] @ git+https://git.invalid/copy\n"
+    assert not any(token.encode() in each.read_bytes() for each in tmp_path.rglob("*") if each.is_file())
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from math import inf
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 import trio
@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from aggregator.ci.runs import Run
 from aggregator.ci.template import ALLOW_PULLS
-from aggregator.github import Failure, Rejected
+from aggregator.github import Call, Failure, Rejected
 from aggregator.issues.listing import read_open
 from aggregator.pulls.actions.draft import explain_attempt, open_draft, why_no_draft, with_diff
 from aggregator.pulls.actions.plan import Plan, Start, claim_attempt, index_own_pulls
@@ -28,7 +28,7 @@ from aggregator.pulls.actions.result import (
     decode_result,
     encode_result,
 )
-from aggregator.pulls.calls import ListPulls
+from aggregator.pulls.calls import CreatePull, ListPulls
 from aggregator.pulls.comments.approval import make_proposal
 from aggregator.pulls.fix import hash_blob
 from aggregator.pulls.proposing.proposal import Proposal
@@ -55,6 +55,10 @@ T = TypeVar("T")
 
 NO_MODEL = f"{NO_FIXER}, and the repository variable `ERROR_AGGREGATOR_MODEL` names no coding agent"
 ADD_KEY = "set the repository secret `ANTHROPIC_API_KEY` or `OPENAI_API_KEY`"
+_BRANCH_ADVICE = (
+    "The job `propose` needs `contents: write`. If a workflow file has changed since this attempt began, "
+    "GitHub may also demand *Workflows: write*, which a job cannot get, so start a new attempt"
+)
 
 
 def claim(cli: Cli, run_id: int | str, error: Path, repository: str = "") -> Answer:
@@ -125,7 +129,12 @@ def propose(cli: Cli, plan: str, result: Path) -> Answer:
 
 async def publish(cli: Cli, plan: Plan, result: Path, fixing: Fixing) -> Answer:
     config, github = cli.loaded.config, await connect(cli)
-    ask = partial(perform, github, {})
+    sent = list[Call[Any]]()
+
+    async def ask(call: Call[Any]) -> Any:
+        sent.append(call)
+        return await perform(github, {}, call)
+
     # A node that is late leaves the draft to its next run. Here there is none.
     settings = replace(await read_settings(config, github, plan.repository), create_deadline=inf)
 
@@ -155,7 +164,8 @@ async def publish(cli: Cli, plan: Plan, result: Path, fixing: Fixing) -> Answer:
     try:
         number = await drive(open_draft(proposal, issue, settings), ask)
     except Rejected as refusal:
-        return await decline(with_diff(await handle_refusal(github, plan, refusal), proposal), PROBLEM)
+        why = await handle_refusal(github, plan, refusal, has_branch=isinstance(sent[-1], CreatePull))
+        return await decline(with_diff(why, proposal), PROBLEM)
     return answer(f"opened the draft #{number}", number)
 
 
@@ -186,13 +196,16 @@ def read_bounded(path: Path) -> bytes:
         return file.read(RESULT_BYTES + 1)
 
 
-async def handle_refusal(github: GitHub, plan: Plan, refusal: Rejected) -> str:
+async def handle_refusal(github: GitHub, plan: Plan, refusal: Rejected, has_branch: bool = True) -> str:
     """Returns the reason with its remedy. A branch that has no pull request would block the next attempt."""
     if refusal.reason is Reason.BRANCH_TAKEN:
         return f"the branch `{plan.branch}` has other commits. Delete it before you try again"
-    why = f"the draft was refused: {code_span(brief(redact_public(refusal.text or str(refusal))))}"
+    answer = code_span(brief(redact_public(refusal.text or str(refusal))))
+    why = f"the {'draft' if has_branch else 'branch'} was refused: {answer}"
     if refusal.reason is not Reason.FORBIDDEN:
         return why
+    if not has_branch:
+        return f"{why}. {_BRANCH_ADVICE}"
     with suppress(Failure):
         await github.delete_ref(plan.repository, f"refs/heads/{plan.branch}")
     return f"{why}. Turn on {ALLOW_PULLS} in Settings > Actions > General, and re-run the job `propose`"

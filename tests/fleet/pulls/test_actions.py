@@ -63,6 +63,7 @@ def test_failed_run_becomes_one_issue_and_one_draft_and_a_second_run_adds_none(c
 
 def test_only_a_manual_start_tries_again_and_an_engine_gets_no_token(ci, shop):
     test = "import unittest, cart\nclass Cart(unittest.TestCase):\n  def test_total(self): assert cart.TOTAL == 42\n"
+    ci.context["secrets.ERROR_AGGREGATOR_PACKAGE_TOKEN"] = "for-the-private-copy"
     engine = "env | grep -q TOKEN || echo 'TOTAL = 42' >cart.py"
     ci.push({"cart.py": "TOTAL = 41\n", "test_cart.py": test, "engine.sh": engine})
     red = ci.red(
@@ -134,6 +135,15 @@ def test_refused_draft_names_the_setting_and_blocks_no_later_attempt(ci, shop):
     permissions["pull-requests"] = "write"
     assert ci.start(ci.red(log=DENIED), "workflow_dispatch") == ALL
     assert len(pulls(shop)) == 1
+
+
+def test_refused_branch_names_its_permissions_and_not_the_setting(ci, shop):
+    ci.start(ci.red(log=DENIED), jobs=["report", "fix"])
+    shop.fault("FLT-03", "POST", "git/trees$", times=9, status=403)
+    assert ci.run_job("propose") == "failure"
+    assert "the branch was refused" in comments(shop.issue(1))
+    assert "Workflows: write" in comments(shop.issue(1))
+    assert "Allow GitHub Actions to create" not in comments(shop.issue(1))
 
 
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02"])

@@ -1,6 +1,7 @@
 """The steps of `doctor --live` that test what fixes assume about GitHub."""
 
 import tempfile
+from functools import partial
 from pathlib import Path
 
 import trio
@@ -8,10 +9,17 @@ import trio
 from aggregator.github import EditIssue, Rejected
 from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadPull
 from aggregator.pulls.fix import Change
+from aggregator.reason import Reason
 from aggregator.text import plural
-from node.ops.live.scratch import Scratch, Skip, Step, expect
+from node.ops.live.scratch import Mismatch, Scratch, Skip, Step, expect
 from node.ops.live.steps import CONTENTS, TEXT, read_repository
 from node.pulls.github.files import MODES, compare_archive, list_tree
+from node.pulls.github.trees import find_parent_of_change
+
+_NEEDS_WORKFLOWS = (
+    "Give the token the permission Workflows: write, or a classic token the scope workflow. "
+    "Without it, a fix is refused if a workflow file changes before the fix is pushed."
+)
 
 
 async def read_archive(scratch: Scratch) -> str:
@@ -30,18 +38,39 @@ async def read_archive(scratch: Scratch) -> str:
 async def push_branch(scratch: Scratch) -> str:
     if not (await scratch.github.facts(scratch.name)).has_pulls:
         raise Skip("the repository has pull requests disabled")
+    await _push_commit(scratch, scratch.branch, scratch.head.sha)
+    return ""
+
+
+async def _push_older_branch(scratch: Scratch) -> str:
+    """The default branch may move on while a fix is checked, or waits for an approval."""
+    find_parent = partial(find_parent_of_change, scratch.github, scratch.name, scratch.head.sha)
+    with_other_workflows = await find_parent(".github/workflows")
+    base = with_other_workflows or await find_parent()
+    if not base:
+        raise Skip("the repository has only one commit")
+    try:
+        await _push_commit(scratch, scratch.older_branch, base)
+    except Rejected as failure:
+        # GitHub answers a classic token with 404.
+        if failure.reason not in (Reason.FORBIDDEN, Reason.REPOSITORY_MISSING):
+            raise
+        raise Mismatch(f"GitHub refuses a branch on {base[:7]}", _NEEDS_WORKFLOWS) from None
+    return f"{base[:7]} has {'other' if with_other_workflows else 'the same'} workflow files"
+
+
+async def _push_commit(scratch: Scratch, branch: str, base: str) -> None:
     push = PushCommit(
         scratch.name,
-        scratch.branch,
-        base=scratch.head.sha,
+        branch,
+        base=base,
         previous="",
         changes=(Change(f"{scratch.group}.md", f"{TEXT}\n".encode()),),
         message=f"{scratch.title} [skip ci]",
         at=int(scratch.github.clock.now()),
     )
-    with scratch.creating(scratch.branch_ref):
+    with scratch.creating(f"refs/heads/{branch}"):
         await scratch.github.perform(push)
-    return ""
 
 
 async def open_draft(scratch: Scratch) -> str:
@@ -78,4 +107,5 @@ PULL_STEPS = (
     Step("open a draft", open_draft, PULLS, push_branch, only_for="fixes"),
     Step("find the draft", find_draft, PULLS, open_draft),
     Step("close the draft", close_draft, PULLS, open_draft),
+    Step("branch from an older commit", _push_older_branch, "Workflows: write", open_draft),
 )

@@ -96,7 +96,8 @@ def plan_text(scratch: Scratch, site: str) -> str:
   - an issue with one comment and the label {LABEL}
   - the branch {scratch.branch} with one new file
   - a draft pull request from that branch
-It removes the ref and the branch. The label, the closed issue and the closed
+  - the branch {scratch.older_branch} on an older commit
+It removes the ref and the branches. The label, the closed issue and the closed
 draft stay. Watchers get notifications, and workflows may start.
 The token comes from: {scratch.github.client.token.source}
 """

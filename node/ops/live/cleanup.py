@@ -20,10 +20,11 @@ LONGEST_LIMIT = 60.0  # seconds of a rate limit that are waited out
 
 
 def plan_cleanup(scratch: Scratch) -> list[Step]:
-    claim, branch = scratch.claim_ref, scratch.branch_ref
+    claim, branch, older = scratch.claim_ref, scratch.branch_ref, f"refs/heads/{scratch.older_branch}"
     steps = {
         claim: Step("remove the claim", partial(remove_ref, claim), CONTENTS),
         branch: Step("remove the branch", partial(remove_ref, branch), CONTENTS),
+        older: Step("remove the older branch", partial(remove_ref, older), CONTENTS),
         ISSUE: Step("leave the issue closed", leave_closed, ISSUES),
     }
     return [step for thing, step in steps.items() if thing in scratch.written]

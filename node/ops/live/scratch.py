@@ -48,6 +48,7 @@ class Scratch:
         self.pauses = [each * min(pace, 1.0) for each in PAUSES]
         self.group, self.branch = f"check-{nonce}", f"{OWN_BRANCHES}check/{nonce}"
         self.claim_ref, self.branch_ref = ref(self.group), f"refs/heads/{self.branch}"
+        self.older_branch = f"{self.branch}-older"
         self.title = f"error-aggregator check {nonce}"
         self.marker = f"<!-- error-aggregator-check {nonce} -->"
         self.written = set[str]()  # refs that may exist, and `ISSUE` if that may be open

@@ -22,3 +22,11 @@ async def find_fork(session: Session, repository: str, base: str, head: str) -> 
 
 def find_changed(old: Tree, new: Tree) -> set[str]:
     return {path for path in old.keys() | new.keys() if old.get(path) != new.get(path)}
+
+
+async def find_parent_of_change(session: Session, repository: str, commit: str, path: str = "") -> str:
+    """Returns the commit before the last change of `path`, or of any file. It is empty if there is none."""
+    url = f"{(await session.readable(repository)).url}/commits"
+    query = {"sha": commit, "per_page": 1} | ({"path": path} if path else {})
+    listed = await session.client.read(lambda g: get(g, url, query))
+    return listed[0]["parents"][0]["sha"] if listed and listed[0]["parents"] else ""

@@ -22,6 +22,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.run_cli import Home, Ran
 
 DRAFT = ["open a draft", "find the draft", "close the draft"]
+OLDER = "branch from an older commit"
 RUN = "read the newest failed run"
 CREATING = ["git/refs$", "issues$", "pulls$"]
 
@@ -98,7 +99,7 @@ def test_check_asks_passes_and_leaves_no_ref(live, shop, tmp_path):
     with live.start(tmp_path) as process:
         out, err = process.communicate("y\n", PATIENCE)
     assert process.returncode == 0, out + err
-    assert "22 passed, 0 failed, 0 skipped" in out
+    assert "24 passed, 0 failed, 0 skipped" in out
     assert f"run {newest['id']} " in out
     assert live.token not in out + err
     assert max(map(len, out.splitlines())) <= 80
@@ -197,7 +198,7 @@ def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
         process.wait(PATIENCE)
         if not closes_output:
             assert process.returncode == 128 + stop
-            assert "Interrupted: 21 passed, 0 failed, 1 skipped" in process.stdout.read()
+            assert "Interrupted: 21 passed, 0 failed, 2 skipped" in process.stdout.read()
     assert_clean(shop)
 
 
@@ -305,7 +306,7 @@ def test_unfit_repository_gets_a_remedy_and_no_write(live, shop, settings, remed
 def test_repository_without_drafts_skips_them(live, shop, setting, skipped):
     shop.change(**{setting: False})
     ran = live.run()
-    assert (ran.code, list(steps(ran, "skipped"))) == (0, [*skipped, RUN])
+    assert (ran.code, list(steps(ran, "skipped"))) == (0, [*skipped, OLDER, RUN])
     assert_clean(shop)
 
 
@@ -323,6 +324,30 @@ def test_optional_permissions_are_named_and_fail_nothing(live, shop):
     assert ran.code == 0
     assert "Pull requests: write" in skipped["open a draft"]["found"]
     assert "Actions: read" in skipped[RUN]["found"]
+    assert_clean(shop)
+
+
+@pytest.mark.parametrize("status", [403, 404])
+def test_demand_for_the_permission_for_workflows_is_found(live, shop, proxy, status):
+    def refuse_older_branch(request, send):
+        if not request.url.endswith("/git/refs") or "-older" not in str(request.body):
+            return send()
+        parents.extend(
+            shop.github.get(f"git/commits/{json.loads(request.body)['sha']}").json()["parents"]
+        )
+        answer = requests.Response()
+        answer.status_code, answer.request = status, request
+        answer._content = b'{"message": "Resource not accessible by integration"}'
+        return answer
+
+    ci, parents = Workflows(shop), []
+    older = ci.push({".github/workflows/ci.yml": "on: push\n"})
+    ci.push({".github/workflows/ci.yml": "on: pull_request\n"})
+    ci.push()
+    proxy(refuse_older_branch)
+    failed = steps(live.run(), "failed")
+    assert (list(failed), [each["sha"] for each in parents]) == ([OLDER], [older])
+    assert "Workflows: write" in failed[OLDER]["mend"]
     assert_clean(shop)
 
 

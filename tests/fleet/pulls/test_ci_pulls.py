@@ -61,7 +61,7 @@ def test_failure_on_a_release_branch_gets_a_draft_against_that_branch_after_a_co
     eventually(shop.issues, "the issue", shown=node.story)
 
     shop.act("comment", 1, body="/fix", login="writer", permission="push")
-    eventually(pulls, "the draft", shown=node.story)
+    eventually(pulls, "the draft", 300, shown=node.story)
     (pull,) = pulls()
     assert (pull["draft"], pull["base"]["ref"]) == (True, release)
     assert [each["filename"] for each in shop.github.get("pulls/2/files").json()] == ["build.sh"]

@@ -21,9 +21,10 @@ _INSTALL = f"""\
 "$TMPDIR/agent/bin/python" -I -m pip install --quiet --no-compile {PACKAGES}
 "$TMPDIR/agent/bin/python" -I -m pip install --quiet --no-deps {AGENT}
 """
+# The first line fails early on a machine that cannot pack the archive.
 # The import compiles the modules that the agent uses, which would otherwise take seconds in each attempt.
 _BUILD = f"""\
-tar --version
+tar -I 'gzip -1' -cf "$TMPDIR/toolbox" -T /dev/null
 {_INSTALL}
 LITELLM_LOCAL_MODEL_COST_MAP=True "$TMPDIR/agent/bin/python" -I -c \\
     'import minisweagent.agents.default, minisweagent.models.litellm_model'

@@ -262,7 +262,7 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
     config["model"]["model_kwargs"] |= access
     client = get_model(model.name, config["model"])
     client._calculate_cost = count_answer  # it gets every answer, also one without a tool call
-    client.abort_exceptions = [*client.abort_exceptions, _GiveUp, litellm.ContentPolicyViolationError]
+    client.abort_exceptions = [*client.abort_exceptions, _GiveUp]
     limit_time(client, model, meter, end)
     _obey_retry_after(client, model, meter, end)
     seconds = max(1, int(end - time.monotonic()))
@@ -293,6 +293,8 @@ def limit_time(client, model: Model, meter: Meter, end: float) -> None:
             raise
         except Exception as error:
             meter.failure = error
+            if _is_filtered(error):
+                raise _GiveUp(_explain_refusal(model)) from None
             raise
 
     def query_in_time(messages):
@@ -417,6 +419,12 @@ def explain_answer(model: Model, meter: Meter) -> Trouble:
     return Trouble(found, "use a model that supports them, and turn them on in its server")
 
 
+def _is_filtered(error: Exception) -> bool:
+    """LiteLLM recognises a content filter only by the words of its message, and overlooks the error code."""
+    has_code = getattr(error, "code", "") in ("content_filter", "content_policy_violation")
+    return has_code or type(error).__name__ == "ContentPolicyViolationError"
+
+
 def _explain_refusal(model: Model) -> Trouble:
     found = f"{model.name} refused the task, or its provider's content filter did"
     return Trouble(found, "fix this error by hand, or try another model")
@@ -425,8 +433,6 @@ def _explain_refusal(model: Model) -> Trouble:
 def explain_failure(model: Model, error: Exception) -> Trouble:
     if isinstance(error, _GiveUp):
         return error.trouble
-    if type(error).__name__ == "ContentPolicyViolationError":
-        return _explain_refusal(model)
     # LiteLLM calls a refused connection an internal error of the server. Only its causes tell them apart.
     cause: BaseException | None = error
     while cause:

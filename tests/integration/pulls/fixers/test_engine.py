@@ -123,10 +123,8 @@ async def test_engine_has_to_prove_its_change_with_a_test() -> None:
 @pytest.mark.long
 async def test_pull_request_does_not_show_the_key_of_the_model() -> None:
     explain = 'echo "I used $OPENAI_API_KEY" >"$TMPDIR/explanation"'
-    prove = PROVE.replace(
-        "self.assertEqual(mean([]), 0)",
-        'assert "or 1" in open("mean.py").read(), "I used $OPENAI_API_KEY"',
-    )
+    show = 'import os; assert "or 1" in open("mean.py").read(), "I used " + os.environ["OPENAI_API_KEY"]'
+    prove = PROVE.replace("self.assertEqual(mean([]), 0)", show)
     text = body(await run_engine(SMALL_ENGINE, REPAIR, prove, explain))
     assert text.count("I used") == 2
     assert KEY not in text

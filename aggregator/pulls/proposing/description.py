@@ -144,7 +144,8 @@ def _name_author(checked: Checked) -> str:
         return UNREVIEWED
     if not (author := _AUTHOR.fullmatch(model)):
         return f"The model {code_span(model)} wrote this change, and no person has reviewed it."
-    price = f", for {author['bound'] or ''}{author['dollars']} US dollars" if author["dollars"] else ""
+    has_price = author["dollars"] not in (None, "0.00")
+    price = f", for {author['bound'] or ''}{author['dollars']} US dollars" if has_price else ""
     text = f"The model {code_span(author['model'])} wrote this change in {plural(int(author['steps']), 'step')}{price}."
     takeover = f" It took over after {code_span(author['failed'])}." if author["failed"] else ""
     return f"{text}{takeover} No person has reviewed it."

@@ -129,7 +129,7 @@ def propose(cli: Cli, plan: str, result: Path) -> Answer:
 
 async def publish(cli: Cli, plan: Plan, result: Path, fixing: Fixing) -> Answer:
     config, github = cli.loaded.config, await connect(cli)
-    sent = list[Call[Any]]()
+    sent = list[Call[Any]]()  # After a refusal, the last call shows what GitHub has refused.
 
     async def ask(call: Call[Any]) -> Any:
         sent.append(call)

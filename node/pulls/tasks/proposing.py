@@ -87,10 +87,8 @@ class Proposer:
 
     async def propose_all(self, repository: str, listed: Pulls, has_news: Callable[[], bool]) -> None:
         """Checks take long, so this ends after the one during which other work has come up."""
-        tools, asked = self._tools, group_requests(self._shared, repository, "taken")
-        room = count_room(
-            self._shared, repository, listed, tools.filing.login, tools.filing.draft_limits
-        )
+        settings, asked = self._tools.filing, group_requests(self._shared, repository, "taken")
+        room = count_room(self._shared, repository, listed, settings.login, settings.draft_limits)
         due = await self._choose(repository) if room > 0 else []
         due = [group for group in due if not awaits_run(self._shared, group, repository, listed)]
         due.sort(key=lambda group: group not in asked)
@@ -106,8 +104,8 @@ class Proposer:
                 if room <= 0 or has_news():
                     break
         for requests in asked.values() if room <= 0 else ():
-            text = f"The fix waits, because {describe_limits(tools.filing.draft_limits)}."
-            await self._drive(reply(repository, requests, "waits", text, tools.filing))
+            text = f"The fix waits, because {describe_limits(settings.draft_limits)}."
+            await self._drive(reply(repository, requests, "waits", text, settings))
 
     async def _download(self, repository: str, base: str, due: list[str]) -> Files | None:
         try:

@@ -22,7 +22,8 @@ _NOT_PARTIAL = re.compile(
     r"(?i)\W*(?:(?:no|none|nothing(?: remains| is left)?|false|n/a)\s*(?:[^\w\s].*)?)?"
 )
 _FUNCTION = re.compile(
-    r"(\s*+)(?:(?:export|default|async|pub) )*+(?:def|function|fn|func(?: \([^()]*\))?) (\w+)"
+    r"\s*+(?:(?:export|default|async|pub) )*+(?:(?:def|function|fn|func(?: \([^()]*\))?) (\w+)"
+    r"|(?:const |(?:module\.)?exports\.)(\w+) = (?:async )?(?:function|\([^()]*\) =>|\w+ =>))"
 )
 _DOCUMENT = re.compile(r"(?i)\.(?:md|rst|txt)$")
 
@@ -72,7 +73,7 @@ def _find_changed_function(old: list[str], new: list[str]) -> str:
     changed = next((number for number, (before, after) in pairs if before != after), 0)
     for line in reversed(new[: changed + 1]):
         if found := _FUNCTION.match(line):
-            return found[2]
+            return found[1] or found[2]
         if line[:1].strip():
             break
     return ""

@@ -187,7 +187,9 @@ def _describe_record(record: ErrorRecord) -> dict[str, Any]:
                 f"{frame.file}:{frame.line} in {frame.function}: {frame.source}"
                 for frame in exception.frames[-_FRAMES:]
             ],
-            "variables": next((each.variables for each in exception.frames[::-1] if each.variables), {}),
+            "variables": next(
+                (each.variables for each in exception.frames[::-1] if each.variables), dict[str, str]()
+            ),
         }
         for index, exception in enumerate(record.exceptions)
     ]

@@ -47,6 +47,11 @@ def test_only_a_real_remainder_makes_a_fix_partial(words, closes):
 
 def test_fix_without_a_title_is_named_after_the_changed_code():
     assert adopt_explanation(FIX, CHECKED, OLD).title == "Fix mean in mean.py"
+    script = replace(CHECKED, changes=(Change("a.js", b"exports.size = (cart) => 0;\n"),))
+    assert (
+        adopt_explanation(FIX, script, {"a.js": "exports.size = (cart) => 1;\n"}).title
+        == "Fix size in a.js"
+    )
     constant = Change("mean.py", OLD["mean.py"].encode() + b"LIMIT = 3\n")
     assert adopt_explanation(FIX, replace(CHECKED, changes=(constant,)), OLD).title == "Fix mean.py"
 

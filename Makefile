@@ -46,7 +46,7 @@ pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
 	@MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
-test-all: style ## check style and types, and run the long tests too, as CI does (about 20 minutes)
+test-all: style ## check style and types, and run the long tests too, as CI does (about 50 minutes on two cores)
 	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='not slow'
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl

@@ -71,7 +71,7 @@ def describe_change(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
 
 
 def describe_origin(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
-    """Who wrote the change, and the notes of the check."""
+    """The author of the change, and the notes of the check."""
     if fix.fixer == ENGINE:
         category = prose(redact_public(fix.reason.removeprefix(UNREVIEWED)))
         yield Paragraph(f"{_name_author(checked)} {_name_files(fix, checked)} {category}".rstrip())

@@ -1,72 +1,134 @@
 """Finds new tests that check no result. Such a test proves only that the crash is gone, so `return 0` passes it.
 
 The tests are found by their text, because a file may use syntax that is newer than our Python, or another language.
+A test checks a result if it has an assertion, or if it calls a helper of the test suite that has one.
 """
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.fix import Change
 
+_HELPER_DEPTH = 3  # helpers that call each other
+
 _CODE_FILE = re.compile(r"\.(?:py|[cm]?[jt]sx?|go)$")
-_TEST_FILE = re.compile(r"(?:^|/)(?:test[^/]*|[^/]*[_.-](?:test|spec))\.\w+$")
-# The start of a function, or of a test in JavaScript. The block ends at the next line that is not indented further.
-_BLOCK = re.compile(
-    r"""^(?P<indent>[ \t]*+)(?:(?:export )?(?:async )?(?:def|func|function) (?P<name>\w+)"""
-    r"""|(?:const|let) (?P<arrow>\w+) = (?=(?:async )?(?:\(|function))"""
-    r"""|(?:await )?(?:t\.)?(?:it|test)(?:\.only|\.concurrent)?\(\s*+(?P<quote>['"`])(?P<title>.{1,300}?)(?P=quote))"""
-    r"""(?P<body>.*+(?:\n(?:(?P=indent)[ \t)\]].*+|[ \t]*+$))*+)""",
+_TEST_FILE = re.compile(r"(?:^|/)(?:tests?|test[_-][^/]*|[^/]*[_.-](?:tests?|spec))\.\w+$")
+_QUOTED = r""""(?:[^"\\\n]|\\.)*+"|'(?:[^'\\\n]|\\.)*+'"""
+_PYTHON_TEXT = re.compile(rf'(?P<comment>#.*)|"""[\s\S]*?"""|\'\'\'[\s\S]*?\'\'\'|{_QUOTED}')
+_SCRIPT_TEXT = re.compile(rf"(?P<comment>//.*|/\*[\s\S]*?\*/)|`(?:[^`\\]|\\.)*+`|{_QUOTED}")
+
+# A function, or a test in JavaScript. Its body ends before the next line that is not indented further.
+_BODY = r"(?=(?P<body>.*+(?:\n(?:(?P=indent)[ \t)\]].*+|[ \t]*+$))*+))"
+_FUNCTION = re.compile(
+    r"^(?P<indent>[ \t]*+)(?P<fixture>@[\w.]*fixture.*\s*+)?(?:export )?(?:async )?"
+    rf"(?:def|func|function|const(?= [^=\n]*+= (?:async )?(?:\(|function|\w+ =>))) (?P<name>\w+){_BODY}",
     re.MULTILINE,
 )
-_LONG_TEXT = re.compile(r'''"""[\s\S]*?"""|\'\'\'[\s\S]*?\'\'\'|^[ \t]*+/\*[\s\S]*?\*/''', re.MULTILINE)
-_TEXT_OR_COMMENT = re.compile(r""""(?:[^"\\\n]|\\.)*+"|'(?:[^'\\\n]|\\.)*+'|(?:#|//).*""")
+_SCRIPT_TEST = re.compile(
+    rf"^(?P<indent>[ \t]*+)(?:await )?(?:t\.)?(?:it|test)(?:\.(?:only|concurrent|each))*+(?=[(`]){_BODY}",
+    re.MULTILINE,
+)
+_TITLE = re.compile(r"""(?:^|[)`])\(\s*+['"`](_*+)""")
+_CALL = re.compile(r"\b(\w++)\(")
+
 _ASSERTION = re.compile(
-    r"(?i)\bassert\b(?! ?=| from)|assert\w*+ ?[(.]|\bexpect(?:\.\w+)?\(|\.should\b|\b(?:raise|throw) |\.exit\("
-    r"|\b(?:raises|warns|fail|throws|rejects|ok|(?:deep)?(?:strict)?equal|_?(?:check|verify|expect)_?\w*+)\("
-    r"|\b(?:t|require)\.(?!run\b|log|test\b|pass\b|end\b|helper|parallel)\w+\("
+    r"\bassert\b(?! ?=| from)|(?i:assert)\w*+ ?[(.]|\bexpect(?:\.\w+|TypeOf|<.*?>)?\(|\.should\b"
+    r"|\b(?:raise|throw) |\.exit\(|regression\.check\("
+    r"|\b(?:raises|warns|deprecated_call|fail|throws|rejects|fnmatch_lines|(?:find|get)(?:All)?By[A-Z]\w++)\("
+    r"|(?<![.\w])(?i:ok|eq|match|(?:deep)?(?:strict)?equal)\("
+    r"|\b(?:t|require)\.(?!(?i:run|logf?|test|pass|end|helper|parallel|cleanup|tempdir)\b)\w+\("
 )
-# These assertions hold for every result.
+# These assertions hold for nearly every result.
 _EMPTY_ASSERTION = re.compile(
-    r"(?m)\bassert(?:True|\.ok)?[ (](?:[tT]rue|1)\)?(?= *(?:[,;]|$))|\bexpect\(true\)|\bassert\.doesNot(?:Throw|Reject)"
-    r"|\bexpect\((?=(?:(?!expect\()[^;]){0,300}?\.not\.(?:to\.?)?[tT]hrow)"
-    r"|^[ \t]*+except\b[^:\n]*+:\s*+(?:self|pytest)\.fail\("
+    r"\bassert(?:True|\.ok)?[ (](?:[tT]rue|1)\)?(?= *(?:[,;]|$))|\bexpect\(true\)"
+    r"|\bassert (?=(?:(?! and |[=<>]).)*is not None *(?:,.*)?$|isinstance\((?:(?! and ).)*$)"
+    r"|\bassertIs(?:NotNone|Instance)\(|\bassert\.doesNot(?:Throw|Reject)"
+    r"|\bexpect\((?=(?:(?!expect\()[^;]){0,300}?\.(?:not\.(?:to\.?)?[tT]hrow|toBeDefined|not\.toBe(?:Null|Undefined)))"
+    r"|\bexcept\b[^:\n]*+:\s*+(?:(?:self|pytest)\.fail\(|assert False)",
+    re.MULTILINE,
 )
+
+
+class _Block(NamedTuple):
+    name: str
+    code: str  # without comments, and with underscores in place of the content of its strings
 
 
 def find_empty_tests(changes: Sequence[Change], files: Mapping[str, str]) -> list[str]:
-    """The names of the tests that are new or extended, and whose new part asserts nothing."""
-    tests = [each for each in changes if TEST_PATH.search(each.path) and _CODE_FILE.search(each.path)]
-    return [name for each in tests for name in _find_in_file(each, files.get(each.path, ""))]
+    """The names of the new tests that assert nothing. `files` has the texts before the change."""
+    changed = {each.path: each.text for each in changes if _is_test_code(each.path)}
+    suite = {path: text for path, text in files.items() if _is_test_code(path)} | changed
+    new, extended = list[_Block](), list[_Block]()
+    for path, text in changed.items():
+        before, after = list(_find_tests(path, files.get(path, ""))), list(_find_tests(path, text))
+        added = Counter(each.name for each in after) - Counter(each.name for each in before)
+        old_code = {each.name: each.code for each in before}
+        for test in after:
+            if test.name in added and test not in before:
+                new.append(test)
+            elif test not in before and test.code.startswith(old_code[test.name]):
+                extended.append(test._replace(code=test.code.removeprefix(old_code[test.name])))
+    if new:
+        return [each.name for each in new if not _checks_result(each.code, suite)]
+    # Without a new test, the proof is in lines that were appended to an old test, or in a script without functions.
+    others = extended or [
+        _Block(path, _mask_text(path, text))
+        for path, text in changed.items()
+        if _TEST_FILE.search(path) and not any(_find_tests(path, text))
+    ]
+    is_checked = any(_checks_result(each.code, suite) for each in others)
+    return [] if is_checked else [each.name for each in others if _CALL.search(each.code)]
 
 
-def _find_in_file(change: Change, old_text: str) -> Iterator[str]:
-    old, new = (_read_tests(change.path, text) for text in (old_text, change.text))
-    helpers = {name for name, body in _read_blocks(change.text, tests=False) if _asserts(body)}
-    old_bodies, old_by_name = {body for _, body in old}, dict(old)
-    for name, body in new:
-        # An old test counts only if lines were appended. `weigh_old_tests` judges the other edits.
-        start = old_by_name.get(name, "")
-        if body in old_bodies or not body.startswith(start):
-            continue
-        added = body.removeprefix(start)
-        if "(" in added and not _asserts(added) and helpers.isdisjoint(re.findall(r"\b(\w++)\(", added)):
-            yield name
+def _is_test_code(path: str) -> bool:
+    return bool(_CODE_FILE.search(path) and TEST_PATH.search(path))
 
 
-def _read_tests(path: str, text: str) -> list[tuple[str, str]]:
-    """The names and bodies of the tests. A script without test functions counts as one test."""
-    tests = list(_read_blocks(text, tests=True))
-    return tests if tests or not _TEST_FILE.search(path) else [(path, text.rstrip())]
+def _mask_text(path: str, text: str) -> str:
+    """The code without the words of its comments and strings. Every character keeps its position."""
+
+    def mask(found: re.Match[str]) -> str:
+        token = found[0]
+        return " " * len(token) if found["comment"] else token[0] + "_" * (len(token) - 2) + token[-1]
+
+    return (_PYTHON_TEXT if path.endswith(".py") else _SCRIPT_TEXT).sub(mask, text.replace("\r\n", "\n"))
 
 
-def _read_blocks(text: str, *, tests: bool) -> Iterator[tuple[str, str]]:
-    """The names and bodies of the tests, or of the other functions."""
-    for block in _BLOCK.finditer(_LONG_TEXT.sub("0", text.replace("\r\n", "\n"))):
-        name = block["title"] or block["name"] or block["arrow"]
-        if tests == bool(block["title"] or name.startswith(("test", "Test"))):
-            yield name, block["body"].rstrip()
+def _find_tests(path: str, text: str) -> Iterator[_Block]:
+    code = _mask_text(path, text)
+    if not path.endswith((".py", ".go")):
+        text = text.replace("\r\n", "\n")
+        for test in _SCRIPT_TEST.finditer(code):
+            if title := _TITLE.search(test["body"]):
+                start, end = (test.start("body") + each for each in title.span(1))
+                yield _Block(text[start:end], test["body"].rstrip())
+    elif _TEST_FILE.search(path):
+        end = 0  # of the last test; a function inside a test is not a test
+        for function in _FUNCTION.finditer(code):
+            name = function["name"]
+            is_test = (
+                name.startswith("test") if path.endswith(".py") else re.match(r"Test(?!Main$)", name)
+            )
+            if is_test and not function["fixture"] and function.start() >= end:
+                end = function.end("body")
+                yield _Block(name, function["body"].rstrip())
 
 
-def _asserts(code: str) -> bool:
-    return bool(_ASSERTION.search(_EMPTY_ASSERTION.sub("", _TEXT_OR_COMMENT.sub("", code))))
+def _checks_result(code: str, suite: Mapping[str, str], depth: int = _HELPER_DEPTH) -> bool:
+    if _ASSERTION.search(_EMPTY_ASSERTION.sub("", code)):
+        return True
+    called = set(_CALL.findall(code))
+    if not called or not depth:
+        return False
+    definition = re.compile(rf"(?:def|func|function|const) (?:{'|'.join(sorted(called))})\b")
+    helpers = (
+        function["body"]
+        for path, text in suite.items()
+        if definition.search(text)
+        for function in _FUNCTION.finditer(_mask_text(path, text))
+        if function["name"] in called
+    )
+    return _checks_result("\n".join(helpers), suite, depth - 1)

@@ -8,8 +8,17 @@ from aggregator.pulls.fix import Change
 OLD = "class Price:\n    def test_old(self):\n        assert cents('1.00') == 100\n"
 
 
+SUPPORT = {
+    "tests/base.py": "class Base:\n    def costs(self, *pair):\n        self.same(*pair)\n\n"
+    "    def same(self, text, number):\n        self.assertEqual(cents(text), number)\n",
+    "test/support.ts": "export const isFree: Check = (text) => expect(cents(text)).toBe(0);\n",
+}
+
+
 def find(path, text, old=None):
-    return find_empty_tests([Change(path, text.encode())], {} if old is None else {path: old})
+    return find_empty_tests(
+        [Change(path, text.encode())], SUPPORT | ({} if old is None else {path: old})
+    )
 
 
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
@@ -31,11 +40,19 @@ def find(path, text, old=None):
         ("pay('3')\nbank.send.assert_called_once_with(300)", False),
         ("text = '''\nthree\n'''\nassert cents(text) == 300", False),
         ("compare('3', 300)", False),
-        ("self.check_price('3', 300)", False),
+        ("checkout('3')", True),
+        ("assert cents('3') is not None", True),
+        ("self.assertIsInstance(cents('3'), int)", True),
+        ("try: cents('3')\nexcept ValueError: assert False", True),
+        ("assert cents('3') is not None and cents('3') > 0", False),
+        ("half = 600 // 2; assert cents('3') == half", False),
+        ("def test_view():\n    return show()\nassert get(test_view) == 300", False),
+        ("self.costs('3', 300)", False),
     ],
 )
 def test_python_test_needs_an_assertion_of_its_own_or_in_a_helper(body, is_empty, newline):
     helper = "\n\ndef compare(text, number):\n    assert cents(text) == number\n"
+    helper += "\n\n@pytest.fixture\ndef test_client():\n    return Client()\n"
     lines = "".join(f"        {line}\n" for line in body.splitlines())
     text = f"{OLD}\n    async def test_new(\n        self,\n    ):\n{lines}{helper}".replace(
         "\n", newline
@@ -53,6 +70,10 @@ def test_python_test_needs_an_assertion_of_its_own_or_in_a_helper(body, is_empty
         ("cents('3');\n    expect(true).toBe(true);", True),
         ("expect(cents('3')).toBe(300)\n    expect(() => cents('4')).not.toThrow()", False),
         ("assert.strictEqual(cents('3'), 300);", False),
+        ("expect(cents('3')).toBeDefined();", True),
+        ("isFree('');", False),
+        ("const rows = users(`\n1,ann\n`);\n    assert.deepEqual(rows, [1]);", False),
+        ("// A comment.\n    await screen.findByText('3.00');", False),
         ("t.is(cents('3'), 300);", False),
         ("cents('3').should.equal(300);", False),
         ("await request(app).get('/price').expect(200);", False),
@@ -93,3 +114,24 @@ def test_script_without_test_functions_counts_as_one_test():
     start = "const assert = require('assert');\n"
     assert find("test.js", start + "cents('3');\n") == ["test.js"]
     assert find("test.js", start + "assert(cents('3') === 300);\n") == []
+
+
+def test_table_test_and_namesake_of_an_old_test_are_new_tests():
+    old = "it('is old', () => {\n  expect(1).toBe(1);\n});\n"
+    table = "it.each([\n  ['3'],\n])('reads %s', (text) => {\n  cents(text);\n});\n"
+    assert find("price.test.js", old + table, old) == ["reads %s"]
+    assert find(
+        "test_price.py", f"{OLD}\n\nclass Euro:\n    def test_old(self):\n        cents('3')\n", OLD
+    ) == ["test_old"]
+
+
+def test_support_code_beside_an_honest_test_needs_no_approval():
+    texts = {
+        "tests/conftest.py": "def test_prices():\n    return dict(whole='3')\n",
+        "tests/test_settings.py": "DATABASE = connect()\n",
+        "tests/test_price.py": OLD
+        + "        cleanup()\n\n    def test_new(self):\n# why\n        assert cents('3') == 300\n",
+        "price_test.go": "func TestMain(m *testing.M) {\n\tm.Run()\n}\nfunc testServer() {\n\tstart()\n}\n",
+    }
+    changes = [Change(path, text.encode()) for path, text in texts.items()]
+    assert find_empty_tests(changes, {"tests/test_price.py": OLD}) == []

@@ -104,7 +104,7 @@ class ExceptionSnapshot:
             module = frame.f_globals.get("__name__")
             variables = NO_VARIABLES
             if node in chosen:
-                variables = _show_variables(frame, node.tb_lineno)
+                variables = _show_variables(frame, node.tb_lasti)
                 self.chars += sum(map(len, variables.values()))
             self.frames.append((frame.f_code, node.tb_lineno, module, variables))
 
@@ -118,11 +118,11 @@ def _choose_frames(nodes: list[TracebackType]) -> list[TracebackType]:
 
 def read_variables(frame: FrameType) -> dict[str, str]:
     """The local variables of a function of the program. The texts are longer than what is sent, like messages."""
-    return {} if is_library(frame.f_code.co_filename) else _show_variables(frame, frame.f_lineno)
+    return {} if is_library(frame.f_code.co_filename) else _show_variables(frame, frame.f_lasti)
 
 
-def _show_variables(frame: FrameType, line: int) -> dict[str, str]:
-    show = ShortRepr(frame, line, VARIABLE_CHARS)
+def _show_variables(frame: FrameType, offset: int) -> dict[str, str]:
+    show = ShortRepr(frame, offset, VARIABLE_CHARS)
     variables: dict[str, str] = {}
     for name, value in list(frame.f_locals.items()):
         if name.startswith("__") or isinstance(value, (ModuleType, FunctionType, type)):

@@ -18,15 +18,15 @@ _MOST_USED_KEYS = 8
 class ShortRepr(reprlib.Repr):
     """`reprlib` shows the four smallest keys of a dictionary. This class shows the used keys first."""
 
-    def __init__(self, frame: FrameType, line: int, chars: int) -> None:
+    def __init__(self, frame: FrameType, offset: int, chars: int) -> None:
         super().__init__()
         self.maxstring = self.maxother = self.maxlong = chars
-        self._frame, self._line = frame, line
+        self._frame, self._offset = frame, offset  # The offset is that of the failing instruction.
         self._operands: list[object] | None = None  # They are found only if there is a dictionary.
 
     def _find_operands(self) -> list[object]:
         """The constants of the line and the values of its variables: `order["tax"][country]` uses two keys."""
-        constants, names = _read_line(self._frame.f_code, self._line)
+        constants, names = _read_line(self._frame.f_code, self._offset)
         local, other = self._frame.f_locals, self._frame.f_globals
         values = [*constants, *(local.get(name, other.get(name)) for name in names)]
         return list(dict.fromkeys(each for each in values if type(each) in _KEY_TYPES))
@@ -46,14 +46,16 @@ class ShortRepr(reprlib.Repr):
 
 
 @functools.lru_cache(maxsize=256)
-def _read_line(code: CodeType, line: int) -> tuple[list[object], list[str]]:
-    """The constants and the names of the variables that a line loads. The bytecode is read, so no file is opened."""
+def _read_line(code: CodeType, offset: int) -> tuple[list[object], list[str]]:
+    """The constants and the names of the variables that the failing lines load. This opens no file."""
     from dis import get_instructions  # It is slow to import, and few programs get here.
 
+    first, last, _, _ = next(islice(code.co_positions(), offset // 2, None))
+    lines = range(first or 0, (last or 0) + 1)  # A call may span several lines.
     constants: list[object] = []
     names: list[str] = []
     for each in get_instructions(code):
-        if not each.positions or each.positions.lineno != line:
+        if not each.positions or each.positions.lineno not in lines:
             continue
         if each.opname in ("LOAD_CONST", "LOAD_SMALL_INT"):
             constants.append(each.argval)

@@ -33,6 +33,16 @@ def test_library_keeps_constant_nested_and_variable_keys():
     assert "field29" not in shown
 
 
+def test_library_keeps_the_keys_of_a_call_over_several_lines():
+    def total(order):
+        return round(
+            order["net"],
+            2,
+        )
+
+    assert show_variables(total, FILLER | {"net": None})["order"].startswith("{'net': None")
+
+
 def test_library_shows_a_dictionary_that_the_line_does_not_index_as_before():
     assert show_variables(lambda row: row + 1, {"b": 1, "a": 2})["row"] == "{'a': 2, 'b': 1}"
 

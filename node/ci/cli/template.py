@@ -1,5 +1,6 @@
 """`aggregator ci template` prints the workflow that reports runs, or checks its list of workflows."""
 
+import re
 import sys
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -56,6 +57,12 @@ def template(cli: Cli, check: bool = False, package: str = "", fix: bool = False
         raise Problem(f"{FOLDER} has no workflow to report")
     if not package:
         print(f"note: set the repository variable {PACKAGE_VARIABLE}, or use --package", file=sys.stderr)
+    if re.search(r"://[^/@:]*:[^/@]+@", package):
+        print(
+            "warning: the workflow will contain the password in --package.\n"
+            f"  Remove it, and set the repository secret {PACKAGE_VARIABLE}_TOKEN instead",
+            file=sys.stderr,
+        )
     if fix:
         print(
             f"note: in the repository's Settings > Actions > General, turn on\n  {ALLOW_PULLS}",

@@ -50,6 +50,15 @@ def test_template_is_a_valid_workflow_that_gives_the_shell_no_names(folder):
     assert "$(id)" not in scripts
 
 
+def test_password_in_the_package_address_gets_a_warning(folder, capsys):
+    for address, is_warned in (
+        ("git+https://x:pw@example.org/a", True),
+        ("git+ssh://git@example.org/a@b", False),
+    ):
+        template(CLI, package=address)
+        assert ("ERROR_AGGREGATOR_PACKAGE_TOKEN" in capsys.readouterr().err) is is_warned
+
+
 def test_only_the_job_that_cannot_write_gets_secrets_and_the_sandbox(folder):
     text = template(CLI, fix=True).text
     workflow = YAML(typ="safe", pure=True).load(text)

@@ -30,6 +30,8 @@ from node.pulls.categories import OwnCategories, log_problem
 from node.pulls.classifier import load_model
 from node.pulls.schemas import PullRow
 
+_QUEUED = "the fix is approved and queued; pulls.drafts_per_hour and pulls.drafts_per_day may delay it"
+
 SAMPLE_SECONDS, SAMPLES_SECONDS = 3.0, 60.0  # for one sample of a report, and for all
 
 
@@ -61,7 +63,7 @@ class PullQueries(Reader):
                 turned_back=standing.turned_back,
                 outcome=read_outcome(self._state, repository, record.number),
                 files=record.files,
-                why=waiting or ("the fix is approved and queued" if is_approved else record.why),
+                why=waiting or (_QUEUED if is_approved else record.why),
                 needs_approval=bool(waiting)
                 or (record.state == "waiting" and not record.after and not is_approved),
             )

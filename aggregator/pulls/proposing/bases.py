@@ -45,6 +45,13 @@ def choose_base(shared: SharedState, group: str, repository: str, branch: str = 
     return (branch if list_red(error, branch) else ""), error.turn
 
 
+def describe_base(base: str) -> str:
+    """Returns a note for a draft against another branch, where GitHub ignores the word "Fixes"."""
+    return (
+        f"This fix is for the branch `{base}`. The next green run there closes the issue, not the merge."
+    )
+
+
 def list_rivals(shared: SharedState, group: str, repository: str) -> Iterator[PullRecord]:
     """Yields our other open pull requests with the same base. Only these can conflict with an error's fix."""
     base = find_base(shared, group, repository) or ""

@@ -18,6 +18,7 @@ from aggregator.pulls.fix import Fix, hash_blob
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
 from aggregator.pulls.following.merges import why_reverting
 from aggregator.pulls.proposing import budget, restraint
+from aggregator.pulls.proposing.bases import describe_base, find_base
 from aggregator.pulls.proposing.choose import why_paused
 from aggregator.pulls.proposing.propose import CHECKING, NO_SAMPLE, WHY_BYTES, Proposal, hold_back, save
 from aggregator.reason import Reason
@@ -237,6 +238,8 @@ class Attempts:
         if not is_stopped(self._shared):
             with trio.CancelScope() as self._checking:
                 checked = await fixing.check(fix)
+                if base := find_base(self._shared, task.group, task.repository):
+                    checked = replace(checked, notes=(*checked.notes, describe_base(base)))
                 if self._settings.config.pulls.allows(task.repository):
                     return await trio.to_thread.run_sync(
                         make_proposal, task, fix, checked, files.head, files.checkout, fixing.extra

@@ -15,11 +15,17 @@ from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.fix import Checked, Fix
 from aggregator.pulls.fixers.engine import ENGINE
 
+# A label ends with a colon, or stands alone in its line as a heading.
 _LABEL = re.compile(
-    r"^[ \t#*>-]{0,8}(title|cause|change|partial|model)[ *]{0,3}:(?:\*\*)?", re.IGNORECASE | re.MULTILINE
+    r"^[ \t#*>-]{0,8}(?:root )?(title|cause|change|partial|model)(?:s| fix)?[ *]{0,3}(?::(?:\*\*)?|\r?$)",
+    re.IGNORECASE | re.MULTILINE,
 )
+_BULLET = re.compile(r"^[ \t]*+[-*•] (.*?)[.;,]?[ \t\r]*$", re.MULTILINE)
+# Models also fill in this label to say that nothing remains.
 _NOT_PARTIAL = re.compile(
-    r"(?i)\W*(?:(?:no|none|nothing(?: remains| is left)?|false|n/a)\s*(?:[^\w\s].*)?)?"
+    r"(?i)\W*(?:(?:no|none|nothing|false|n/a|not applicable|omit(?:ted)?)"
+    r"(?: (?:remains|remaining(?: work)?|(?:is )?left))?"
+    r"(?:\W*|(?:[.,;:]| [^\w\s])(?!.*\b(?:but|except|still|however)\b).*))?"
 )
 _FUNCTION = re.compile(
     r"\s*+(?:(?:export|default|async|pub) )*+(?:(?:def|function|fn|func(?: \([^()]*\))?) (\w+)"
@@ -40,12 +46,17 @@ class Explanation(NamedTuple):
 
 
 def read_explanation(text: str) -> Explanation:
-    summary, *labelled = (" ".join(part.split()) for part in _LABEL.split(text))
+    summary, *labelled = map(_join_lines, _LABEL.split(text))
     # If a label is repeated, its last text counts, because our own line comes last.
     parts = {label.lower(): words for label, words in zip(labelled[::2], labelled[1::2], strict=True)}
     if _NOT_PARTIAL.fullmatch(parts.get("partial", "")):
         parts["partial"] = ""
     return Explanation(summary, **parts)
+
+
+def _join_lines(text: str) -> str:
+    """Each item of a list becomes a sentence."""
+    return " ".join(_BULLET.sub(r"\1.", text).split())
 
 
 def adopt_explanation(fix: Fix, checked: Checked, files: Mapping[str, str]) -> Fix:

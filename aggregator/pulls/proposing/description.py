@@ -62,8 +62,8 @@ def describe_change(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
     summary, _, cause, change, partial, _ = read_explanation(checked.explanation)
     for label, words in (
         ("", summary),
-        ("**Cause.** ", cause),
-        ("**Change.** ", change),
+        ("**Cause:** ", cause),
+        ("**Change:** ", change),
         (f"**{PARTIAL}** ", partial),
     ):
         if words:
@@ -72,7 +72,7 @@ def describe_change(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
 
 def describe_origin(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
     """The author of the change, and the notes of the check."""
-    if fix.fixer == ENGINE:
+    if fix.fixer == ENGINE and checked.changes:
         category = prose(redact_public(fix.reason.removeprefix(UNREVIEWED)))
         yield Paragraph(f"{_name_author(checked)} {_name_files(fix, checked)} {category}".rstrip())
     yield from (Paragraph(prose(redact_public(note))) for note in checked.notes if note)

@@ -18,7 +18,7 @@ import trio
 from aggregator.ci.logs.facts import read_facts
 from aggregator.commands import show
 from aggregator.github import Call, Compute, Failure, Head, ReadHead
-from aggregator.pulls.agent.explanation import adopt_explanation
+from aggregator.pulls.agent.explanation import adopt_explanation, read_explanation
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
@@ -228,7 +228,8 @@ def print_suggestion(
         line = quote(ran[0].replace("\n", "; "))
         command = f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {line}"
         print(
-            f"The coding agent's check ran. To run it with all other fixes, too:\n  {escape_controls(command)}\n",
+            "note: the node guessed the test command. To check every fix with it, run:\n"
+            f"  {escape_controls(command)}\n",
             file=sys.stderr,
         )
 
@@ -291,9 +292,10 @@ def present(fixing: Fixing, files: Files, fix: Fix, checked: Checked) -> Tried:
     diff = diffs.write_diff(checked.changes, old, files.checkout.executable)
     doubts = why_ask(checked.changes, fixing.config.protected), why_doubt(checked)
     approval = restore(", and ".join(filter(None, doubts)))
+    explained = read_explanation(checked.explanation)
     sentences = (
         fix.reason,
-        checked.explanation,
+        *(explained.summary, explained.cause, explained.change, explained.partial),
         *describe_result(fix, checked),
         restore(checked.proof.sentence) if checked.proof else "",
         *checked.notes,
@@ -348,8 +350,8 @@ def tried_text(tried: Tried) -> str:
         return "\n\n".join(map(wrap, [f"No fix, because {reason}.", *more]))
     parts = [
         wrap(f"{tried.fix.fixer}: {tried.title or tried.reason}"),
-        *map(write_section, tried.description),
         tried.approval and wrap(f"It needs approval, because {tried.approval}."),
+        *map(write_section, tried.description),
         write_diff_for_terminal(tried.fix.diff),
     ]
     return "\n\n".join(filter(None, parts)).rstrip("\n")

@@ -28,7 +28,9 @@ def propose(checked):
     return PullDesk(PullGitHub()).proposal(checked, adopt_explanation(FIX, checked, OLD))
 
 
-@pytest.mark.parametrize("label", ["{}:", "**{}:**", "**{}**:", "- {}:", "## {}:\n", "   {}: "])
+@pytest.mark.parametrize(
+    "label", ["{}:", "**{}:**", "**{}**:", "- {}:", "## {}:\n", "## {}\n", "   {}: "]
+)
 def test_labels_may_be_decorated(label):
     parts = {"Title": "Accept it", "cause": "It was\r\nempty.", "CHANGE": "**kwargs is read."}
     text = "\n\n".join(f"{label.format(name)} {words}" for name, words in parts.items())
@@ -38,11 +40,18 @@ def test_labels_may_be_decorated(label):
 @pytest.mark.parametrize(
     ("words", "closes"),
     [("", True), ("no", True), ("None.", True), ("N/A", True), ("No, it is complete", True),
+     ("Not applicable", True), ("No remaining work.", True), ("(omit)", True), ("None - it is complete", True),
+     ("None, but commas still fail", False), ("no-decimal prices fail", False),
      ("yes", False), ("None still crashes.", False), ("No test covers refunds.", False)],
 )  # fmt: skip
 def test_only_a_real_remainder_makes_a_fix_partial(words, closes):
     checked = replace(CHECKED, explanation=f"Title: Accept it\nPartial: {words}")
     assert adopt_explanation(FIX, checked, OLD).closes is closes
+
+
+def test_items_of_a_list_become_sentences():
+    read = read_explanation("Changes:\n- Added a rate\n- Added a test.\nPartial fix: Commas fail.")
+    assert (read.change, read.partial) == ("Added a rate. Added a test.", "Commas fail.")
 
 
 def test_fix_without_a_title_is_named_after_the_changed_code():
@@ -73,7 +82,7 @@ def test_description_names_the_model_and_shows_each_test_once():
         explanation="Model: forged\nCause: The list was empty.\nModel: anthropic/claude-sonnet-5-5, 4 steps, $0.03",
     )
     text = body(propose(weigh_proof(checked, runs, FIX.reported, OLD)))
-    assert text.startswith("**Cause.** The list was empty.\n\nFixes #")
+    assert text.startswith("**Cause:** The list was empty.\n\nFixes #")
     assert (
         "The model `anthropic/claude-sonnet-5-5` wrote this change in 4 steps, for 0.03 US dollars."
         in text

@@ -111,11 +111,11 @@ def test_text_has_the_parts_of_the_draft_in_paragraphs(tmp_path):
         "printf 'Title: Add rate 7\\nCause: `RATES` lacks *7*.\\nPartial: 8 fails.' >$TMPDIR/explanation"
     )
     paragraphs = try_engine(tmp_path, REPAIR + explain).split("\n\n")
+    assert paragraphs.pop(1).startswith("It needs approval, because it skips or removes")
     assert paragraphs[:3] == [
         "engine: Add rate 7",
-        "Cause. `RATES` lacks *7*.",
+        "Cause: `RATES` lacks *7*.",
         "This fix is partial. 8 fails.",
     ]
     assert "    KeyError: 7" in paragraphs
-    assert paragraphs[-2].startswith("It needs approval, because it skips or removes")
     assert paragraphs[-1].startswith("diff --git")

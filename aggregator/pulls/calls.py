@@ -43,7 +43,9 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     merge_commit: str = ""  # sha; empty until it is merged
     conflict: bool | None = None  # None: GitHub does not know yet; a list never knows
     title: str = ""
-    is_partial: bool = False  # Its description says that it repairs only a part of the bug.
+    remainder: str = (
+        ""  # If its description calls the fix partial, this is the Markdown that says what remains.
+    )
 
     def is_by_stranger(self, own_login: str) -> bool:
         """Anybody can open a pull request from our branch. GitHub may not show that our account is a member."""

@@ -16,19 +16,21 @@ from aggregator.issues.code.calls import ReadBlame
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.pulls.calls import BRANCHES, ListPatches, ListPulls, Patch, Pull
 from aggregator.pulls.causes.report import find_merged
-from aggregator.pulls.fix import Fix
+from aggregator.pulls.checks.comparison import TEST_PATH
+from aggregator.pulls.fix import Fix, is_for_development
 from aggregator.pulls.proposing.restraint import records
 from aggregator.pulls.reverts.reverted import is_revert, read_outcome, revert_group
 from aggregator.redact import redact_public
 from aggregator.state import SharedState, joined
 from aggregator.state.provenance import LastChange
-from aggregator.text import brief, exact_block, truncate
+from aggregator.text import brief, exact_block, restore, truncate
 
 T = TypeVar("T")
 
 _FIXES = 3  # earlier pull requests in a task
 _INSPECTED = 10  # pull requests whose files are requested
 _BLAMED = 2  # innermost lines, as in an issue
+_SUSPECTS = 8  # changed files whose diffs are shown if the stack trace names none of them
 _OTHER_FILES = 20  # that are named for one commit
 _COMMIT_BYTES, _FIX_BYTES = 8_000, 3_000  # of one diff, because a model's input costs money
 
@@ -45,7 +47,7 @@ _OUTCOMES = {
     "returned": "It was merged, but its error came back.",
     "reverted": "It was merged, and then reverted.",
     "merged": "It was merged. Whether it worked is not known.",
-    "partial": "It was merged as a partial fix.",
+    "partial": "It was merged as a partial fix. If it was for this error, repair and test what remains:",
     "rejected": "A maintainer rejected it.",
     "closed": "It was closed without a merge.",
 }
@@ -71,6 +73,7 @@ class _EarlierFix(NamedTuple):
     number: int
     title: str
     outcome: str  # a key of `_OUTCOMES`
+    remainder: str = ""  # of a partial fix
 
 
 def add_history(fix: Fix, history: History) -> Steps[Fix]:
@@ -151,8 +154,7 @@ def _describe_commits(
     parts, shown = list[str](), set[Patch]()
     for commit in commits:
         patches = (yield from _ask_or_none(ListPatches(repository, commit.sha, commit.base))) or ()
-        # A failed CI job may name no file. Then every changed file is a suspect.
-        failing = [each for each in patches if each.path in paths] if paths else patches[:_OTHER_FILES]
+        failing = _choose_patches(patches, paths)
         name = f"{commit.base[:12]}...{commit.sha[:12]}" if commit.base else commit.sha[:12]
         parts += [f"## {name}", commit.role]
         if others := [_quote(each.path) for each in patches if each not in failing][:_OTHER_FILES]:
@@ -161,6 +163,15 @@ def _describe_commits(
             shown.update(new)
             parts.append((yield from ask(Compute(partial(_write_diff, new, _COMMIT_BYTES)))))
     return parts
+
+
+def _choose_patches(patches: Sequence[Patch], paths: Collection[str]) -> list[Patch]:
+    """The diffs of the failing files. A failed assertion names only its test, so then the other code is shown, too."""
+    failing = [each for each in patches if each.path in paths]
+    if not all(TEST_PATH.search(each.path) for each in failing):
+        return failing
+    code = [each for each in patches if each.text and not is_for_development(each.path)]
+    return list(dict.fromkeys([*failing, *sorted(code, key=lambda each: len(each.text))[:_SUSPECTS]]))
 
 
 # Earlier fixes
@@ -175,9 +186,10 @@ def _describe_fixes(paths: Collection[str], history: History) -> Steps[list[str]
         patches = (yield from _ask_or_none(ListPatches(history.repository, pull=fix.number))) or ()
         if failing := [each for each in patches if each.path in paths]:
             diff = yield from ask(Compute(partial(_write_diff, failing, _FIX_BYTES)))
-            parts.append(
-                f"## Pull request {fix.number}: {_quote(fix.title)}\n\n{_OUTCOMES[fix.outcome]}\n\n{diff}"
+            outcome = _OUTCOMES[fix.outcome] + (
+                f" {_quote(fix.remainder)}" if fix.outcome == "partial" else ""
             )
+            parts.append(f"## Pull request {fix.number}: {_quote(fix.title)}\n\n{outcome}\n\n{diff}")
         if len(parts) == _FIXES:
             break
     return parts
@@ -210,17 +222,17 @@ def _list_candidates(
             found[record.number] = _EarlierFix(
                 record.number, record.title, record.state.partition("-")[0]
             )
-    merges = find_merged(shared)
+    returned = {key for key, merge in find_merged(shared).items() if merge.came_back}
+    remainders = {each.number: restore(each.remainder) for each in ours if each.merged}
 
     def add_outcome(fix: _EarlierFix) -> _EarlierFix:
-        outcome, merge = (
-            read_outcome(shared, repository, fix.number),
-            merges.get((fix.number, repository.lower())),
-        )
-        if BRANCHES + revert_group(fix.number) in merged_branches:
-            outcome = "reverted"
-        elif merge and outcome != "reverted" and (merge.came_back or merge.is_partial):
-            outcome = "returned" if merge.came_back else "partial"
-        return fix._replace(outcome=outcome if outcome in _OUTCOMES else fix.outcome)
+        outcome = read_outcome(shared, repository, fix.number)
+        if outcome == "reverted" or BRANCHES + revert_group(fix.number) in merged_branches:
+            return fix._replace(outcome="reverted")
+        if remainder := remainders.get(fix.number):
+            return fix._replace(outcome="partial", remainder=remainder)
+        if (fix.number, repository.lower()) in returned:
+            return fix._replace(outcome="returned")
+        return fix._replace(outcome=outcome) if outcome in _OUTCOMES else fix
 
     return sorted(map(add_outcome, found.values()), reverse=True)

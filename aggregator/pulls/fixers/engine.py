@@ -41,6 +41,7 @@ Its dependencies are installed, unless this error prevents it.
    So call the code that crashed, and import nothing into that test's file that only your change adds.
    The test must assert the right result. A test that only shows that nothing crashes is not enough.
    This command runs the tests: {test}
+
 4. Write the file `$TMPDIR/explanation` for the person who reviews the pull request, with these lines:
 
    Title: the change in the imperative, as the subject of a commit, in at most 70 characters

@@ -6,7 +6,8 @@
 outage |
 | only old releases or flaky runs fail, or the fix needs a person's step | nothing yet |
 | the error has not occurred for seven days | that |
-| the fix was partial, reverted or replaced, or a person wrote the issue | nothing |
+| the fix was partial | at once, that the issue stays open |
+| the fix was reverted or replaced, or a person wrote the issue | nothing |
 """
 
 from collections.abc import Collection
@@ -111,6 +112,11 @@ def tell_outcome(merge: Merge, outcome: str, settings: FilingSettings) -> Steps[
             "`/fix` and a hint to get a new fix, or `/revert` to take this one back."
         ),
     }
+    if merge.fix.is_partial:
+        texts[UNTOLD] = (
+            f"The fix in #{merge.number} was merged. It repairs only a part of this bug, "
+            "so it does not close the issue. People with write access can comment `/fix` to ask for the rest."
+        )
     if outcome in texts:
         yield from merge.tell(merge.issue, "outcome", texts[outcome], settings)
     yield from merge.note(outcome=outcome)

@@ -64,6 +64,7 @@ REVIEWER = "copilot-pull-request-reviewer[bot]"
 SIGNER = "noreply@github.com"  # the committer of the commits that GitHub signs
 SERVER_SIGNER = "GitHub Enterprise"  # its name on a server, whose operator chooses the address
 CLOSES = re.compile(r"\b(?:fixes|closes|resolves) [\w./-]{0,140}#(\d{1,9})\b", re.IGNORECASE)
+_PARTIAL_FIX = re.compile(rf"^\*\*{re.escape(PARTIAL)}\*\* (.{{1,1000}})", re.MULTILINE)
 
 
 class WireRepository(msgspec.Struct, frozen=True):
@@ -99,6 +100,7 @@ def pull_of(wire: WirePull) -> Pull:
     author = wire.user.login if wire.user else "ghost"  # GitHub's name for a deleted account
     by_copilot = here and author in COPILOT_LOGINS
     by_member = wire.author_association in INSIDERS
+    partial_fix = _PARTIAL_FIX.search(wire.body or "")
     return Pull(
         number=wire.number,
         node_id=wire.node_id,
@@ -118,7 +120,7 @@ def pull_of(wire: WirePull) -> Pull:
         merge_commit=(wire.merge_commit_sha or "") if wire.merged_at else "",
         conflict=None if wire.mergeable is None else not wire.mergeable,
         title=wire.title,
-        is_partial=f"\n**{PARTIAL}**" in f"\n{wire.body}",
+        remainder=partial_fix[1] if partial_fix else "",
     )
 
 

@@ -88,7 +88,9 @@ class Follower:
         pull = pull or await tools.perform(ReadPull(repository, record.number))
         if pull.merged:
             this = this._replace(releases=await run_in_slices(known_releases(group, tools.known)))
-            merge = note_merge(group, repository, record, pull.closed_at, tools.known, pull.is_partial)
+            merge = note_merge(
+                group, repository, record, pull.closed_at, tools.known, bool(pull.remainder)
+            )
             await tools.perform(await run_in_slices(merge))
         standing = read_standing(shared, group, repository)
         record, is_red, is_ready = await tools.drive(

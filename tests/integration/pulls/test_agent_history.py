@@ -91,7 +91,7 @@ async def test_draft_and_commit_are_named_after_the_change(node):
     draft = await node.read_issue(DRAFT)
     assert draft["title"] == "Return zero for an empty cart"
     assert draft["body"].startswith(
-        "**Cause.** The cart is empty.\n\n**Change.** The mean is now 0.\n\nFixes #1"
+        "**Cause:** The cart is empty.\n\n**Change:** The mean is now 0.\n\nFixes #1"
     )
     commit = await node.api("GET", f"git/commits/{node.record().head}")
     expected = (
@@ -110,6 +110,9 @@ async def test_merge_of_a_partial_fix_leaves_the_issue_open_and_blames_nobody(no
     await fail(node, "2.0")
     assert (await node.read_issue(ISSUE))["state"] == "open"
     assert await said(node, "despite the fix") == []
+    assert len(await said(node, "repairs only a part")) == 1
+    await node.act("comment", ISSUE, body="/fix")
+    assert 'repair and test what remains: "A cart of None still fails' in node.task
     assert [(each.is_partial, each.came_back) for each in find_merged(node.state.shared).values()] == [
         (True, False)
     ]

@@ -75,3 +75,9 @@ def test_task_has_the_three_newest_closed_fixes_with_bounded_diffs():
     ]
     assert "+other" not in task
     assert len(task) < 20_000
+
+
+def test_commit_that_changed_no_failing_file_shows_its_other_code():
+    task = write_task(patches=(Patch("size.py", "+w + h"), Patch("docs/notes.md", "+note")))
+    assert "--- size.py\n+w + h" in task
+    assert 'Other files that changed: "docs/notes.md".' in task

@@ -12,13 +12,14 @@ from typing import NamedTuple
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.fix import Change
 
+_LINE_CHARS = 500  # The rest of a line is ignored, so that generated data cannot make a search slow.
 _HELPER_DEPTH = 3  # helpers that call each other
 
 _CODE_FILE = re.compile(r"\.(?:py|[cm]?[jt]sx?|go)$")
 _TEST_FILE = re.compile(r"(?:^|/)(?:tests?|test[_-][^/]*|[^/]*[_.-](?:tests?|spec))\.\w+$")
 _QUOTED = r""""(?:[^"\\\n]|\\.)*+"|'(?:[^'\\\n]|\\.)*+'"""
 _PYTHON_TEXT = re.compile(rf'(?P<comment>#.*)|"""[\s\S]*?"""|\'\'\'[\s\S]*?\'\'\'|{_QUOTED}')
-_SCRIPT_TEXT = re.compile(rf"(?P<comment>//.*|/\*[\s\S]*?\*/)|`(?:[^`\\]|\\.)*+`|{_QUOTED}")
+_SCRIPT_TEXT = re.compile(rf"(?P<comment>//.*|/\*[\s\S]*?(?:\*/|\Z))|`(?:[^`\\]|\\[\s\S])*+`|{_QUOTED}")
 
 # A function, or a test in JavaScript. Its body ends before the next line that is not indented further.
 _BODY = r"(?=(?P<body>.*+(?:\n(?:(?P=indent)[ \t)\]].*+|[ \t]*+$))*+))"
@@ -87,6 +88,10 @@ def _is_test_code(path: str) -> bool:
     return bool(_CODE_FILE.search(path) and TEST_PATH.search(path))
 
 
+def _cut_lines(text: str) -> str:
+    return "\n".join(line[:_LINE_CHARS] for line in text.splitlines())
+
+
 def _mask_text(path: str, text: str) -> str:
     """The code without the words of its comments and strings. Every character keeps its position."""
 
@@ -94,13 +99,13 @@ def _mask_text(path: str, text: str) -> str:
         token = found[0]
         return " " * len(token) if found["comment"] else token[0] + "_" * (len(token) - 2) + token[-1]
 
-    return (_PYTHON_TEXT if path.endswith(".py") else _SCRIPT_TEXT).sub(mask, text.replace("\r\n", "\n"))
+    return (_PYTHON_TEXT if path.endswith(".py") else _SCRIPT_TEXT).sub(mask, _cut_lines(text))
 
 
 def _find_tests(path: str, text: str) -> Iterator[_Block]:
     code = _mask_text(path, text)
     if not path.endswith((".py", ".go")):
-        text = text.replace("\r\n", "\n")
+        text = _cut_lines(text)
         for test in _SCRIPT_TEST.finditer(code):
             if title := _TITLE.search(test["body"]):
                 start, end = (test.start("body") + each for each in title.span(1))

@@ -191,7 +191,11 @@ async def open_folder(fixing: Fixing, folder: Path, record: ErrorRecord) -> File
         lambda path: trio.to_thread.run_sync(read_history, folder, path),
         lambda path: trio.to_thread.run_sync(read_date, folder, path),
     )
-    return files._replace(perform=lambda call: trio.to_thread.run_sync(answer_from_git, folder, call))
+
+    async def ask_git(call: Call[Any]) -> object:
+        return await trio.to_thread.run_sync(answer_from_git, folder, call)
+
+    return files._replace(perform=ask_git)
 
 
 async def download(fixing: Fixing, cli: Cli, head: Head | None = None) -> Files:

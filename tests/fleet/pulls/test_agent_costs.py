@@ -208,14 +208,14 @@ def test_fallback_has_its_own_price_and_a_failed_request_leaves_the_cost_open(at
     steps = ("", "echo 0 >$TMPDIR/cents"), ("", REFUSE), ("Done.", FINISH)
     done = attempt(*steps, models=[(EXAMPLE, ""), (UNKNOWN, "1,1")])
     assert (done.gave_up, done.cents) == ("", None)
-    assert done.explanation.endswith("at least $0.41)")
+    assert done.explanation.endswith("at least $0.41")
     assert f"({EXAMPLE} at 127.0.0.1:" in done.explanation
 
 
 def test_diagnosis_remains_if_the_time_ends_in_a_step(attempt):
     done = attempt(("The lock is held twice.", "kill -ALRM $PPID"), ("", HANG))
     assert done.gave_up.endswith("needed more than 18 minutes")
-    assert (done.cents, done.explanation.partition(" (")[0]) == (None, "The lock is held twice.")
+    assert (done.cents, done.explanation.partition("\nModel: ")[0]) == (None, "The lock is held twice.")
 
 
 def test_silent_model_leaves_time_for_its_fallback_and_both_are_named(attempt):

@@ -209,7 +209,7 @@ def test_fallback_has_its_own_price_and_a_failed_request_leaves_the_cost_open(at
     done = attempt(*steps, models=[(EXAMPLE, ""), (UNKNOWN, "1,1")])
     assert (done.gave_up, done.cents) == ("", None)
     assert done.explanation.endswith("at least $0.41")
-    assert f"({EXAMPLE} at 127.0.0.1:" in done.explanation
+    assert f"\nModel: {EXAMPLE} at 127.0.0.1:" in done.explanation
 
 
 def test_diagnosis_remains_if_the_time_ends_in_a_step(attempt):

@@ -21,7 +21,7 @@ class ShortRepr(reprlib.Repr):
     def __init__(self, frame: FrameType, offset: int, chars: int) -> None:
         super().__init__()
         self.maxstring = self.maxother = self.maxlong = chars
-        self._frame, self._offset = frame, offset  # The offset is that of the failing instruction.
+        self._frame, self._offset = frame, offset  # The offset locates the failing instruction.
         self._operands: list[object] | None = None  # They are found only if there is a dictionary.
 
     def _find_operands(self) -> list[object]:

@@ -190,7 +190,7 @@ class Checked(msgspec.Struct, frozen=True):
     tests_run: int = 0  # on the unchanged files, without skipped ones
     doubts: tuple[str, ...] = ()  # reasons for an approval besides those in `comparison`, as Markdown
     never_run: tuple[str, ...] = ()  # paths of the changed tests, if no check runs them
-    proof: Proof | None = None  # of an engine's fix that passed its check
+    proof: Proof | None = None  # It is set only if an engine's fix has passed its check.
 
 
 def hash_blob(content: bytes) -> str:

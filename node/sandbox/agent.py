@@ -204,7 +204,7 @@ def find_cost(response, model: Model) -> float | None:
 
 
 def _weigh_input(usage, model: Model) -> float:
-    """The number of ordinary input tokens that cost as much as this input, of which a part may be cached."""
+    """Convert a partly cached input into the number of uncached tokens that has the same price."""
     read = getattr(usage.prompt_tokens_details, "cached_tokens", 0) or 0
     written = getattr(usage, "cache_creation_input_tokens", 0) or 0
     # Reading the cache costs a tenth at Anthropic, and at most half at OpenAI. Writing it costs a quarter more.

@@ -31,8 +31,9 @@ _FIXES = 3  # earlier pull requests in a task
 _INSPECTED = 10  # pull requests whose files are requested
 _BLAMED = 2  # innermost lines, as in an issue
 _SUSPECTS = 8  # changed files whose diffs are shown if the stack trace names none of them
-_OTHER_FILES = 20  # that are named for one commit
-_COMMIT_BYTES, _FIX_BYTES = 8_000, 3_000  # of one diff, because a model's input costs money
+_OTHER_FILES = 20  # The task names at most this many further files for one commit.
+# Each diff is limited, because a model's input costs money.
+_COMMIT_BYTES, _FIX_BYTES = 8_000, 3_000
 
 _COMMITS_HEADING = """\
 # Commits that may have caused the error
@@ -60,7 +61,7 @@ class History(NamedTuple):
     head: str  # the commit that the agent works on
     shared: SharedState
     group: str = ""
-    login: str = ""  # of the account that opens our pull requests
+    login: str = ""  # This account opens our pull requests.
 
 
 class _Commit(NamedTuple):
@@ -73,7 +74,7 @@ class _EarlierFix(NamedTuple):
     number: int
     title: str
     outcome: str  # a key of `_OUTCOMES`
-    remainder: str = ""  # of a partial fix
+    remainder: str = ""  # A partial fix says here what remains to be done.
 
 
 def add_history(fix: Fix, history: History) -> Steps[Fix]:

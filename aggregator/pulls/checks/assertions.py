@@ -111,7 +111,7 @@ def _find_tests(path: str, text: str) -> Iterator[_Block]:
                 start, end = (test.start("body") + each for each in title.span(1))
                 yield _Block(text[start:end], test["body"].rstrip())
     elif _TEST_FILE.search(path):
-        end = 0  # of the last test; a function inside a test is not a test
+        end = 0  # The last test ends here. A function inside a test is not a test.
         for function in _FUNCTION.finditer(code):
             name = function["name"]
             is_test = (

@@ -32,7 +32,7 @@ _MISSING_NAME = re.compile(r"^.*?\b(?:no attribute|name) '(\w+)'.*", re.MULTILIN
 _DEFINITION = re.compile(r"\b(?:def|class) (\w+)")
 _PASSED = re.compile(r"\s*+(?:ok \d|# Subtest|[✔✓])")  # The title of a test may quote the error.
 _FAILED = re.compile(r"\bFAIL|\bnot ok\b|✖|\bFailures?:")
-_LINES_BEFORE, _LINES_AFTER = 6, 6  # of the output around a failure
+_LINES_BEFORE, _LINES_AFTER = 6, 6  # This many lines of output are quoted around a failure.
 
 
 class Runs(NamedTuple):

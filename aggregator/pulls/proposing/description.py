@@ -28,8 +28,8 @@ from aggregator.text import (
 )
 
 PARTIAL = "This fix is partial."  # After the merge, the node finds these words in the description.
-NAMES = 20  # of tests or files in one list of a description
-FILES = 10  # that a description or a record names
+NAMES = 20  # One list in a description names at most this many tests or files.
+FILES = 10  # A description or a record names at most this many files.
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 
 # Our agent names itself like this: `anthropic/claude-sonnet-5-5, 4 steps, $0.03`. A model that failed comes before it.

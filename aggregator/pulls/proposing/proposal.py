@@ -21,7 +21,7 @@ from aggregator.upgrade.names import serve_old_names
 
 SKIP_CHECKS = re.compile(r"\[((?:skip|no)[ -](?:ci|actions)|(?:ci|actions)[ -]skip)\]", re.IGNORECASE)
 TITLE_CHARS = 100
-PATH_CHARS = 200  # of a path in a record, because other nodes refuse a large decision
+PATH_CHARS = 200  # A record omits longer paths, because other nodes refuse a large decision.
 
 _UNPROVEN_WORKFLOW = (
     "The schema of workflows finds no fault in the change. **Only its own run proves this fix.** "

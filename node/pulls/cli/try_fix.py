@@ -77,7 +77,7 @@ class Tried(msgspec.Struct, frozen=True):
     comparison: Comparison | None = None
     left_out: tuple[str, ...] = ()
     diagnosis: str = ""
-    title: str = ""  # of the pull request
+    title: str = ""  # The pull request would have this title.
     partial: bool = False  # Its merge would leave the issue open.
     description: tuple[Section, ...] = ()
 

@@ -1,4 +1,4 @@
-"""Compares with each neighbour about every two seconds and fetches what this node lacks.
+"""Compares with each neighbour about every two seconds, or less often while idle, and fetches what this node lacks.
 
 `aggregator/cluster/sync2` decides what to ask, and `sync.py` for older neighbours. Each one has a task of its own,
 so a slow one does not hold up the others. If a neighbour does not answer, it is asked again at its next turn. If its
@@ -32,8 +32,18 @@ from aggregator.cluster.sync import (
 )
 from aggregator.cluster.sync2.answer import answer as answer_2
 from aggregator.cluster.sync2.ask import Claims, Follower
-from aggregator.cluster.sync2.messages import Fetched, Poll, pack, read_answer, read_question
+from aggregator.cluster.sync2.messages import (
+    Digests,
+    Fetched,
+    Poll,
+    Scope,
+    Survey,
+    pack,
+    read_answer,
+    read_question,
+)
 from aggregator.counts.page import Page, PageKey
+from aggregator.state.archive import HOUR
 from aggregator.text import UNREADABLE, brief
 from node.clock import Clock, wait_beat
 from node.cluster.gossip import Intake
@@ -99,7 +109,8 @@ class Sync:
                 self._neighbours = {peer: self._neighbour(peer) for peer in neighbours}
                 self.unreadable.intersection_update(neighbours)
                 for peer in neighbours:
-                    if peer in self._asked or not self._turns.is_due(peer, self._clock.elapsed()):
+                    is_due = self._turns.is_due(peer, self._clock.elapsed(), self._replica.changes.last)
+                    if peer in self._asked or not is_due:
                         continue
                     done = trio.Event()
                     nursery.start_soon(self._compare, peer, done)
@@ -159,10 +170,11 @@ class Sync:
         agrees = self._first_sync.is_done(now) and is_same
         self._turns.on_question(peer, agrees, now)
         if agrees:
+            self._turns.on_agreement(peer, self._replica.changes.last)
             self._on_complete(peer, now)
 
     async def _compare(self, peer: str, done: trio.Event) -> None:
-        began = self._clock.elapsed()
+        began, last_change = self._clock.elapsed(), self._replica.changes.last
         self._turns.on_compare(peer, began, self._random.random())
         self._asked.add(peer)
         try:
@@ -189,6 +201,7 @@ class Sync:
         else:
             self.counts["compared"] += 1
             if is_complete:
+                self._turns.on_agreement(peer, last_change)
                 self._on_complete(peer, began)
         finally:
             self._asked.discard(peer)
@@ -261,6 +274,20 @@ class Sync:
         await self._intake.commit(validated)
         if is_progress:
             self._first_sync.on_progress(self._clock.elapsed())
+
+    async def find_equal_windows(self, peer: str) -> set[int]:
+        """The windows in which a neighbour has the same pages as this node. Raises like `fetch_pages`."""
+        replica = self._replica
+        if peer not in replica.followed:
+            return set()
+        scope = Scope(replica.digest.horizon, int(self._clock.now() // HOUR))
+        theirs = read_answer(
+            await self._network.request(peer, PROTOCOL_2, pack(Survey(scope)), DEADLINE)
+        )
+        if not isinstance(theirs, Digests):
+            raise BadAnswer(f"expected Digests, got {type(theirs).__name__}")
+        ours = replica.offer_to(peer).windows(scope.horizon)
+        return {window for window, total in theirs.windows if ours.get(window) == total}
 
     async def fetch_pages(self, peer: str, keys: list[PageKey]) -> list[Page]:
         """A neighbour's versions of these pages, unchecked. Raises `OSError`, `BadAnswer` or one of `UNREADABLE`."""

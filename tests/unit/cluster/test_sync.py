@@ -239,6 +239,40 @@ def test_if_two_neighbours_agree_only_one_of_them_compares() -> None:
     assert 100 / (EVERY * LATEST) - 1 <= sum(asked.values()) <= 100 / (EVERY * SOONEST) + 2
 
 
+def find_next_turn(neighbours, last_change):
+    """Alice has compared with bob at second 0, when her latest change was number 7."""
+    alice = Turns()
+    alice.set_fleet(["bob", *map(str, range(neighbours - 1))], 30)
+    alice.on_compare("bob", 0.0, jitter=1.0)
+    alice.on_agreement("bob", 7)
+    return next(step / 10 for step in range(1000) if alice.is_due("bob", step / 10, last_change))
+
+
+def test_idle_node_with_many_neighbours_compares_less_often_but_within_ten_seconds():
+    assert [find_next_turn(neighbours, 7) for neighbours in (1, 2, 3, 6, 16)] == [
+        2.4,
+        2.4,
+        4.4,
+        8.4,
+        8.4,
+    ]
+
+
+def test_idle_node_returns_to_the_usual_pause_when_its_data_changes():
+    assert find_next_turn(6, 8) == EVERY * LATEST
+
+
+def test_idle_node_follows_up_at_once_if_a_neighbour_shows_a_difference():
+    bob = Turns()
+    bob.set_fleet(["alice", *"12345"], 30)
+    bob.on_question("alice", agrees=True, now=100.0)
+    bob.on_agreement("alice", 7)
+    assert not bob.is_due("alice", 108.9, 7)
+    assert bob.is_due("alice", 109.0, 7)
+    bob.on_question("alice", agrees=False, now=103.0)
+    assert bob.is_due("alice", 103.0, 7)
+
+
 def test_other_neighbour_takes_over_if_the_comparing_one_goes_silent() -> None:
     bob = Turns()
     bob.on_question("alice", agrees=True, now=100.0)

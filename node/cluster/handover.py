@@ -2,6 +2,8 @@
 
 Gossip and sync move the pages. This file only asks a neighbour whether they have arrived. The store remembers the
 incarnations that were handed over completely, so the next start continues with the others.
+
+A neighbour that confirmed a page may have been replaced since. So a node that stops checks those pages again.
 """
 
 from collections.abc import Iterable
@@ -35,6 +37,9 @@ class Handover:
         self._store, self._clock = context.store, context.clock
         self._replica, self._sync, self._samples = replica, sync, samples
         self._pages: set[PageKey] = set()  # own ones that no neighbour has confirmed
+        # During a stop, these pages wait for their second check, and a neighbour may have said that it lacks them.
+        self._confirmed: set[PageKey] = set()
+        self._is_denied = False
         self._is_counting = False
 
     def add_pages(self, keys: Iterable[PageKey]) -> None:
@@ -60,13 +65,17 @@ class Handover:
 
     async def finish(self, deadline: float) -> None:
         """Wait until a neighbour has everything, or until `deadline` on trio's clock. Log the rest."""
+        since = self._replica.ledger.since  # A neighbour may have expired an older page already.
+        self._confirmed = {key for key in self._own_pages() if key.window >= since} - self._pages
         with suppress(StoreError), trio.move_on_at(deadline):
-            while self._pages or self._samples.waiting:
+            while self._pages or self._samples.waiting or self._must_check_again():
                 async with trio.open_nursery() as nursery:
                     for peer in self._samples.find_keepers()[:2]:
                         nursery.start_soon(self._confirm_pages, peer, nursery.cancel_scope)
                 await trio.sleep(LOOK)
             await self._pass_on_copies()
+        if self._must_check_again():
+            self._pages |= self._confirmed
         if self._pages or self._samples.waiting:
             self._log_rest()
             return
@@ -74,14 +83,24 @@ class Handover:
         with suppress(StoreError):  # the next start hands them over again
             await self._store.commit([put_value(NAME, done)])
 
+    def _must_check_again(self) -> bool:
+        """If all other machines have stopped, too, the earlier confirmations stand."""
+        online = self._samples.find_keepers() or self._replica.peers.here(self._clock.elapsed())
+        return bool(self._confirmed and (online or self._is_denied))
+
     async def _confirm_pages(self, peer: str, others: trio.CancelScope | None = None) -> None:
         """Cancels the questions to the `others` if no page is left."""
         with suppress(OSError, BadAnswer, *UNREADABLE):
-            for theirs in await self._sync.fetch_pages(peer, sorted(self._pages)):
+            if self._confirmed:
+                equal = await self._sync.find_equal_windows(peer)
+                self._confirmed = {key for key in self._confirmed if key.window not in equal}
+            for theirs in await self._sync.fetch_pages(peer, sorted(self._pages | self._confirmed)):
                 ours = self._replica.ledger.page(theirs.key)
                 if ours is None or theirs.sequence >= ours.sequence:
                     self._pages.discard(theirs.key)
-        if others and not self._pages:
+                    self._confirmed.discard(theirs.key)
+            self._is_denied = bool(self._confirmed)
+        if others and not (self._pages or self._confirmed):
             others.cancel()
 
     async def _pass_on_copies(self) -> None:

@@ -19,6 +19,7 @@ from aggregator.text import UNREADABLE, brief
 
 VERSION = 1
 MESSAGE_BYTES = 16 * 1024  # a larger page waits for sync
+LONGEST_DELAY = 3.0  # seconds
 
 StateEntry = Decision | tuple[FactKey, Fact]
 
@@ -51,6 +52,7 @@ class Presence(msgspec.Struct, frozen=True, tag="presence", kw_only=True):
     twins: list[str] = []  # peer ids that several running nodes use
     settings: Mapping[str, str] = {}  # its own values of settings that a fleet can share, in short
     destinations: Mapping[str, Sequence[bytes]] = {}  # of notifications: see `notify/routing.py`
+    delay: int = 0  # Each node may hold it for this many milliseconds; see `presence.allow_delay`.
 
 
 Message = PageMessage | StateMessage | Presence
@@ -76,6 +78,15 @@ def decode(data: bytes) -> Message:
         return _messages.decode(memoryview(data)[1:])
     except UNREADABLE as error:
         raise BadMessage(brief(error)) from None
+
+
+def read_delay(data: bytes) -> float:
+    """The seconds for which a node may hold this message before it passes it on."""
+    try:
+        message = decode(data)
+    except BadMessage:
+        return 0.0
+    return min(max(message.delay / 1000, 0.0), LONGEST_DELAY) if isinstance(message, Presence) else 0.0
 
 
 def entry_name(entry: StateEntry) -> tuple[object, ...]:

@@ -10,13 +10,15 @@ All times are seconds on this node's elapsed clock, except where a comment says 
 from itertools import takewhile
 from typing import NamedTuple
 
-from aggregator.cluster.messages import Presence
+from aggregator.cluster.messages import LONGEST_DELAY, Presence
 from aggregator.cluster.twins import MEMORY, Twins
 
 PULSE = 5.0  # seconds between two presences of one node in a small fleet
 SHORTEST = 1.0  # seconds; a shorter pulse would take a busy machine for a dead one
 SHARE = 4.0  # presences a second, of all nodes together, at most
 MISSED = 3  # periods without a word until a node is away
+SMALL = 8  # In a fleet of up to this many nodes, every presence travels at once.
+DELAY_SHARE = 0.4  # A presence may wait for this share of a period at each hop.
 ABSENT = 1_000  # nodes that are away or have left, and whose last presence is kept
 
 
@@ -36,6 +38,17 @@ def pulse_of(takeover_age: float) -> float:
 def period(nodes: int, pulse: float = PULSE) -> float:
     """Seconds between two presences of one node in a fleet of `nodes`."""
     return max(pulse, nodes / SHARE)
+
+
+def allow_delay(nodes: int, pulse: float, *, has_changed: bool, is_filer: bool) -> float:
+    """The seconds for which a presence may wait for a batch at each hop. Batches halve an idle node's CPU time.
+
+    The others measure silence from the arrival of a presence. So the delay is a small part of the period, and the
+    presence of a filer never waits, because that would postpone its replacement.
+    """
+    if nodes <= SMALL or has_changed or is_filer:
+        return 0.0
+    return min(DELAY_SHARE * period(nodes, pulse), LONGEST_DELAY)
 
 
 class Peers:

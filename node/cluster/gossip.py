@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from aggregator.cluster.budget import Budget
 from aggregator.cluster.messages import Presence
-from aggregator.cluster.presence import period
+from aggregator.cluster.presence import allow_delay, period
 from aggregator.cluster.replica import Replica, Validated
 from aggregator.counts.page import Content, PageKey
 from aggregator.state import Decision, Fact, FactKey
@@ -64,7 +64,7 @@ class Intake:
 
 
 class Gossip:
-    """`make_presence` returns the presence of this node now."""
+    """`make_presence` returns the presence of this node now. `is_filer` says whether it files for any repository."""
 
     def __init__(
         self,
@@ -73,13 +73,14 @@ class Gossip:
         intake: Intake,
         clock: Clock,
         make_presence: Callable[[], Presence],
+        is_filer: Callable[[], bool] = lambda: False,
     ) -> None:
         self.sent = self.received = 0  # messages
         self.received_pages = self.bytes_sent = 0
         self._replica = replica
         self._network = network
         self._intake = intake
-        self._clock, self._make_presence = clock, make_presence
+        self._clock, self._make_presence, self._is_filer = clock, make_presence, is_filer
         self._changed = trio.Event()
         self._random = random.Random()  # noqa: S311  # jitter is not a secret
         self._budget = Budget(replica.peer, replica.outbox, replica.sign_changed, self._random.random)
@@ -123,15 +124,17 @@ class Gossip:
 
     async def _send_presence(self) -> None:
         """Every period, and soon after something in it has changed."""
-        sent = self._make_presence()
+        sent: Presence | None = None
         sent_at, jitter = float("-inf"), 1.0
         while True:
             presence = self._make_presence()
-            now = self._clock.elapsed()
+            now, nodes, pulse = self._clock.elapsed(), self._count_nodes(), self._replica.peers.pulse
+            has_changed = sent is None or replace(presence, at=sent.at) != sent
             # The period shrinks as soon as others leave, because the receivers then wait less.
-            pause = period(self._count_nodes(), self._replica.peers.pulse) * jitter
-            if now >= sent_at + pause or replace(presence, at=sent.at) != sent:
-                await self._publish(self._replica.outbox.encode_presence(presence))
+            if has_changed or now >= sent_at + period(nodes, pulse) * jitter:
+                delay = allow_delay(nodes, pulse, has_changed=has_changed, is_filer=self._is_filer())
+                marked = replace(presence, delay=round(1000 * delay))
+                await self._publish(self._replica.outbox.encode_presence(marked))
                 sent, sent_at, jitter = presence, now, self._random.uniform(0.8, 1.2)
             await wait_beat(LOOK)
 

@@ -17,7 +17,7 @@ from aggregator import __version__
 from aggregator.cluster.features import FEATURES
 from aggregator.cluster.handshake import PROTOCOL as HANDSHAKE
 from aggregator.cluster.invitation import NetworkKey
-from aggregator.cluster.messages import Presence
+from aggregator.cluster.messages import Presence, read_delay
 from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.creating.election import ranked
@@ -203,7 +203,9 @@ class Cluster:
         self.handshake = Handshake(self.replica, file, network, state, clock, self.first_sync)
         self.neighbours = self.handshake.neighbours
         self.intake = Intake(self.replica, counts, state)
-        self.gossip = Gossip(self.replica, network, self.intake, clock, self.make_presence)
+        self.gossip = Gossip(
+            self.replica, network, self.intake, clock, self.make_presence, self._is_filer
+        )
         counts.on_new_errors(self.gossip.add_new_errors)
         self.sync = Sync(self.replica, network, self.intake, clock, self.first_sync, self.neighbours)
         self.samples = SampleExchange(context.store, network, self._neighbours_by_age)
@@ -239,6 +241,9 @@ class Cluster:
         )
         self.invitations = InvitationWatch(context.store, state, self.replica)
         self.light.on_member(partial(self.invitations.on_member, light=True))
+
+    def _is_filer(self) -> bool:
+        return self.replica.peer in self.election.find_filers().values()
 
     def _keys_for_light(self) -> list[NetworkKey]:
         """A node that has not synced may know a new key, but not the ban that came before it."""
@@ -432,5 +437,6 @@ def make_network(membership: Membership, config: Config, now: float) -> Network:
         seeds=tuple(dict.fromkeys(map(str, (*network.seeds, *file.seeds)))),
         mdns=network.mdns,
         max_links=network.max_links,
+        read_delay=read_delay,
     )
     return Network(settings, identity.private_bytes(), directory / BOOK_NAME)

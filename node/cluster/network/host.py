@@ -21,7 +21,6 @@ from libp2p.host.basic_host import BasicHost
 from libp2p.identity.identify_push.identify_push import ID_PUSH
 from libp2p.network.config import ConnectionConfig, RetryConfig
 from libp2p.network.swarm import Swarm
-from libp2p.pubsub.gossipsub import GossipSub
 from libp2p.security.noise.transport import PROTOCOL_ID as NOISE
 from libp2p.security.noise.transport import Transport as Noise
 from libp2p.stream_muxer.yamux.yamux import PROTOCOL_ID as YAMUX
@@ -30,6 +29,7 @@ from libp2p.tools.anyio_service import background_trio_service
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
+from node.cluster.network.batching import BatchingRouter
 from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import CONNECTIONS_PER_PEER, Links, close_all
 from node.cluster.network.settings import NetworkSettings, NetworkStatistics
@@ -81,7 +81,7 @@ async def open_stack(
     host = build_host(settings, keys)
     swarm = swarm_of(host)
     GuardedSwarm.guard(swarm, links, statistics, callers)
-    router = _build_router()
+    router = _build_router(settings)
     pubsub = GuardedPubsub(host, router, links, inbox, statistics)
     links.swarm = swarm
     try:
@@ -192,8 +192,9 @@ def _connection_config(settings: NetworkSettings) -> ConnectionConfig:
     )
 
 
-def _build_router() -> GossipSub:
-    return GossipSub(
+def _build_router(settings: NetworkSettings) -> BatchingRouter:
+    return BatchingRouter(
+        settings.read_delay,
         protocols=[TProtocol("/meshsub/1.1.0")],  # 1.2 costs more than it saves
         degree=6,
         degree_low=4,

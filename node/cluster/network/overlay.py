@@ -21,7 +21,7 @@ import trio
 from libp2p.network.swarm import Swarm
 from multiaddr import Multiaddr
 
-from node.clock import until_beat
+from node.clock import until_beat, wait_beat
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.failures import FOREIGN, explain_failure
@@ -182,6 +182,7 @@ class Overlay:
         shuffle_at = self._next_shuffle()
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._announce)
+            nursery.start_soon(self._stack.pubsub.batching.send_batches)
             while self._stack.is_alive():
                 self._compare_links()
                 self._cut_links(nursery)
@@ -216,11 +217,9 @@ class Overlay:
         return trio.current_time() + pause
 
     async def _announce(self) -> None:
-        pubsub = self._stack.pubsub
         while True:
-            await trio.sleep(self._settings.announce_every)
-            hello = pubsub.get_hello_packet()
-            await pubsub.message_all_peers(hello.SerializeToString())
+            await wait_beat(self._settings.announce_every)
+            self._stack.pubsub.batching.repeat_subscriptions()
 
     def _compare_links(self) -> None:
         """Tell the log and the dialler what has changed since the last tick. Strangers would fill the log."""

@@ -119,7 +119,7 @@ async def _ping_if_silent(
     """Pings are half of what a node costs at rest. A peer that just sent something needs none."""
     session: object = getattr(conn.muxed_conn, "secured_conn", None)
     heard_at = getattr(session, "heard_at", float("-inf"))
-    if trio.current_time() - heard_at < ping_timeout / 2:
+    if trio.current_time() - heard_at < ping_timeout * 3 / 4:
         return ConnectionPingResult(success=True, skipped=True)
     return await ping_connection(conn, ping_timeout=ping_timeout, **settings)
 

@@ -7,11 +7,11 @@ import trio
 from libp2p.abc import INetStream
 from libp2p.host.basic_host import BasicHost
 from libp2p.peer.id import ID
-from libp2p.pubsub.gossipsub import GossipSub
 from libp2p.pubsub.pb import rpc_pb2
 from libp2p.pubsub.pubsub import Pubsub
 from libp2p.pubsub.rpc_queue import RpcQueue
 
+from node.cluster.network.batching import BatchingRouter
 from node.cluster.network.links import Links
 from node.cluster.network.settings import NetworkStatistics, describe
 
@@ -27,7 +27,7 @@ class GuardedPubsub(Pubsub):
     def __init__(
         self,
         host: BasicHost,
-        router: GossipSub,
+        router: BatchingRouter,
         links: Links,
         inbox: trio.MemorySendChannel[tuple[str, bytes]],
         statistics: NetworkStatistics,
@@ -39,6 +39,7 @@ class GuardedPubsub(Pubsub):
         # The library counts from the time in seconds. After a restart, peers would take new messages for old ones.
         self.counter = time.time_ns()
         self.peer_queues = _WideQueues(statistics)
+        self.batching = router
         self._links = links
         self._inbox = inbox
         self._statistics = statistics
@@ -67,6 +68,7 @@ class GuardedPubsub(Pubsub):
 
     async def push_msg(self, msg_forwarder: ID, msg: rpc_pb2.Message) -> None:
         """A message whose key cannot be parsed would end the whole host."""
+        self.batching.on_received(msg_forwarder, msg)
         try:
             await super().push_msg(msg_forwarder, msg)
         except Exception as error:

@@ -43,5 +43,9 @@ class LightArchive:
         """The next machines by peer id, a bounded number. Empty at the end."""
         return []
 
+    def count_busy(self, since: float) -> int:
+        """The number of machines that had an error at this time or later."""
+        return 0
+
     def totals(self) -> LightTotals:
         return LightTotals()

@@ -60,6 +60,10 @@ class StoredLight(LightArchive):
     def after(self, peer: str) -> list[LightMachine]:
         return self._machines("WHERE peer > ? ORDER BY peer LIMIT ?", peer, CHUNK)
 
+    def count_busy(self, since: float) -> int:
+        rows = self._select("SELECT count(*) FROM light_machines WHERE last_error >= ?", since)
+        return rows[0][0] if rows else 0
+
     def totals(self) -> LightTotals:
         query = "SELECT count(*), sum(last_error > 0), max(last_error), total(lost) FROM light_machines"
         for machines, with_errors, last_error, lost in self._select(query):

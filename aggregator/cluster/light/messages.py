@@ -84,6 +84,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     checked_in: bool = False  # it has stored the check-ins, which an earlier release ignores
     erasures: ErasureOffer | None = None  # if the request has another tag
     occurrences: int = 0  # that the next request may bring
+    repeat_pause: int = 0  # Mere repeats should wait this many seconds; see `repeats.py`.
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

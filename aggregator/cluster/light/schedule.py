@@ -4,12 +4,14 @@ import math
 from collections.abc import Callable
 from enum import Enum, auto
 
+from aggregator.cluster.light.repeats import SHORTEST_PAUSE, limit_pause
+
 GATHER = 0.25  # at least, before a call: errors come in bursts
 SPREAD = 1.0  # at most so much is added, because all workers may fail at once
 SPACING = 2.5  # between two calls for new errors
 STORM = 100  # new errors that do not wait, because the call may bring a pattern for them
 STORM_SPACING = 0.5
-REPEATS = 60.0
+REPEATS = float(SHORTEST_PAUSE)
 IDLE = 900.0
 FIRST_RETRY = 1.0
 LAST_RETRY = 50.0  # while errors wait
@@ -33,18 +35,21 @@ class CallSchedule:
     """The first call is due at once. `length`: seconds of a window."""
 
     def __init__(self, length: int, now: float, chance: Chance) -> None:
-        self._period = min(REPEATS, length)
+        self._length, self._period = length, min(REPEATS, length)
+        self.repeat_pause = self._period  # seconds
         self._chance = chance
         self._began = -math.inf  # the last call
         self._planned = self._soon(now)  # the next call, unless an error occurs
-        self._for_new = self._for_repeats = math.inf
+        self._for_new = self._for_changes = self._for_repeats = math.inf
         self._not_before = -math.inf
         self._new = 0  # errors since the last call
         self._retry = self._repeat = 0.0  # the last pauses, which double
 
     @property
     def due(self) -> float:
-        return max(self._not_before, min(self._planned, self._for_new, self._for_repeats))
+        return max(
+            self._not_before, min(self._planned, self._for_new, self._for_changes, self._for_repeats)
+        )
 
     def on_new_error(self, now: float, count: int = 1) -> None:
         if self._for_new == math.inf:
@@ -54,20 +59,30 @@ class CallSchedule:
             self._for_new = min(self._for_new, max(now, self._began + STORM_SPACING))
 
     def on_change(self, now: float) -> None:
+        """Plan a call within a minute, however large the fleet is."""
+        if self._for_changes == math.inf:
+            self._for_changes = max(self._soon(now), self._began + self._shorten(self._period))
+
+    def on_repeat(self, now: float) -> None:
+        """Plan a call for mere repeats."""
         if self._for_repeats == math.inf:
-            self._for_repeats = max(self._soon(now), self._began + self._shorten(self._period))
+            self._for_repeats = max(self._soon(now), self._began + self._shorten(self.repeat_pause))
+
+    def set_repeat_pause(self, seconds: int) -> None:
+        """Take the value of a receipt. An older full node sends none, which is 0."""
+        self.repeat_pause = min(limit_pause(seconds), self._length)
 
     def on_call(self, now: float) -> None:
         """A call begins, and takes everything that has happened so far."""
         self._began, self._new = now, 0
-        self._for_new = self._for_repeats = math.inf
+        self._for_new = self._for_changes = self._for_repeats = math.inf
 
     def on_success(self, result: CallResult, now: float, *, needs_repeat: bool) -> None:
         self._retry, self._not_before = 0.0, -math.inf
         if result is CallResult.UNFINISHED:
             self._planned = now
             return
-        self._repeat = _double(self._repeat, self._period, IDLE) if needs_repeat else 0.0
+        self._repeat = _double(self._repeat, self.repeat_pause, IDLE) if needs_repeat else 0.0
         self._planned = now + self._shorten(self._repeat or IDLE)
 
     def on_failure(self, result: CallResult, now: float, *, errors_wait: bool) -> None:

@@ -51,6 +51,7 @@ class DeliveryStatus(msgspec.Struct, frozen=True, kw_only=True):
     lost: int = 0  # occurrences that expired before a full node had them
     full_nodes: int = 0  # that this node knows
     reachable: int = 0  # of these: they answered their last call, or were not called yet
+    repeat_pause: int = 60  # Mere repeats wait up to this many seconds. A large fleet raises it.
 
 
 class Status(msgspec.Struct, frozen=True, kw_only=True):

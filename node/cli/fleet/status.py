@@ -83,6 +83,8 @@ def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[t
     waiting = plural(found.waiting, "occurrence") if found.waiting else "nothing"
     if found.uncopied:
         waiting += f"; {found.uncopied:,} delivered to only one full node"
+    if found.repeat_pause > DeliveryStatus().repeat_pause:
+        waiting += f"; repeats wait up to {found.repeat_pause} seconds, because the fleet is large"
     lost = f"{plural(found.lost, 'occurrence')}, too old to be delivered"
     silent = found.full_nodes - found.reachable
     return [

@@ -1,5 +1,6 @@
 """A full node's answers to the calls of light nodes."""
 
+import math
 import random
 from collections import Counter
 from collections.abc import Callable
@@ -22,6 +23,7 @@ from aggregator.cluster.light.messages import (
     read_request,
 )
 from aggregator.cluster.light.reception import admit_light
+from aggregator.cluster.light.repeats import BUSY_SECONDS, choose_pause
 from aggregator.cluster.membership import Member
 from aggregator.cluster.replica import Replica
 from aggregator.reason import Reason
@@ -39,6 +41,7 @@ from node.store.occurrences import OccurrenceStore
 log = structlog.get_logger("light")
 
 FAILING = 180.0  # seconds for which such a report holds; its node repeats it every minute
+COUNT_EVERY = 5.0  # The busy light nodes are counted at most once in this many seconds.
 
 
 class FailingStorage(NamedTuple):
@@ -71,6 +74,7 @@ class CallAnswers:
         self._occurrences: HandedOccurrences | None = None
         self._member_listeners: list[Callable[[Member], None]] = []
         self._failing: FailingStorage | None = None
+        self._repeat_pause, self._counted_at = 0, -math.inf
         self.patterns = PatternOffer(replica.state, is_synced)
 
     def on_check_ins(self, record: RecordCheckIns) -> None:
@@ -132,6 +136,7 @@ class CallAnswers:
             machine_name(replica.state, replica.peer),
             addresses=self._find_addresses(),
             network_keys=self._find_keys(),
+            repeat_pause=self._find_repeat_pause(),
         )
         if self._occurrences:
             allowed = self._occurrences.take(request.occurrences, request.proof.name)
@@ -157,6 +162,12 @@ class CallAnswers:
         self.counts.update(pages=len(parcel.pages), uncopied=int(not copied))
         wanted = sorted({*here.wanted, *(there.wanted if there else ())})
         return replace(receipt, copied=copied, refused=here.refused, wanted=wanted)
+
+    def _find_repeat_pause(self) -> int:
+        if self._clock.elapsed() >= self._counted_at + COUNT_EVERY:
+            busy = self._replica.state.light.count_busy(self._clock.now() - BUSY_SECONDS)
+            self._repeat_pause, self._counted_at = choose_pause(busy), self._clock.elapsed()
+        return self._repeat_pause
 
     def _note_storage(self, peer: str, request: Deliver) -> None:
         if request.storage:

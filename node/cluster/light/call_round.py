@@ -71,6 +71,7 @@ class CallRound:
     ) -> None:
         self.result = CallResult.UNREACHABLE
         self.trouble: CallTrouble | None = None
+        self.repeat_pause = 0  # This is the value of the last receipt of a successful call.
         self._context, self._credentials, self._state = context, credentials, state
         self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
         self._erasures: ReceivedErasures | None = None
@@ -149,7 +150,7 @@ class CallRound:
         await conversation.identify()
         await self._stagger.take_turn()
         self.result = route.result = await conversation.deliver(self._check_ins, self._erasures)
-        self.trouble = conversation.trouble
+        self.trouble, self.repeat_pause = conversation.trouble, conversation.repeat_pause
         if self._occurrences and self.result is CallResult.DONE:
             await conversation.hand_over(self._occurrences)
 

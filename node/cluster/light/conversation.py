@@ -73,6 +73,7 @@ class Conversation:
         ask: Ask,
     ) -> None:
         self.trouble: CallTrouble | None = None  # although the call succeeded
+        self.repeat_pause = 0  # This is the value of the last receipt.
         self._store, self._clock = context.store, context.clock
         self._credentials, self._patterns = credentials, patterns
         self._state, self._deliveries = state, state.deliveries
@@ -216,7 +217,7 @@ class Conversation:
         if error := self._store.trouble:
             request = replace(request, storage=error.trouble.name)
         receipt = await self._request(request, Receipt)
-        self._allowed = receipt.occurrences
+        self._allowed, self.repeat_pause = receipt.occurrences, receipt.repeat_pause
         self._credentials.on_receipt(receipt)
         if file.member.signature and file.member != self._credentials.file.member:
             own.on_admitted_again(self._clock.now())

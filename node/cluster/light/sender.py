@@ -11,6 +11,7 @@ import msgspec
 import structlog
 import trio
 
+from aggregator.cluster.light.repeats import RepeatFilter
 from aggregator.cluster.light.schedule import FIRST_RETRY, CallResult, CallSchedule
 from aggregator.cluster.light.trouble import (
     NO_JOBS,
@@ -85,12 +86,18 @@ class LightSender:
         self._trouble: CallTrouble | None = None if self._is_enabled else SWITCHED_OFF
         self._chance = random.Random(f"{identity.peer} {now}").random  # noqa: S311  # only jitter
         self._schedule = CallSchedule(file.length, trio.current_time(), self._chance)
+        self._repeats = RepeatFilter()
         self._sleep = trio.CancelScope()
         self._calling = trio.Lock()
         counts.on_pages(self._on_pages)
         counts.on_new_errors(self._on_new_errors)
         counts.on_samples(self._on_samples)
         context.store.on_trouble(self._on_store_trouble)
+
+    @property
+    def repeat_pause(self) -> float:
+        """The seconds for which mere repeats wait now."""
+        return self._schedule.repeat_pause
 
     def obey(self, eraser: Eraser) -> None:
         """Ask for orders to erase in each call."""
@@ -174,9 +181,12 @@ class LightSender:
     # Commits
 
     def _on_pages(self, keys: Sequence[PageKey]) -> None:
-        for content in filter(None, map(self._ledger.cache.content, keys)):
-            self._deliveries.on_page(*content)
-            self._schedule.on_change(trio.current_time())
+        for page, tallies in filter(None, map(self._ledger.cache.content, keys)):
+            self._deliveries.on_page(page, tallies)
+            if self._repeats.has_news(page.key.window, tallies):
+                self._schedule.on_change(trio.current_time())
+            else:
+                self._schedule.on_repeat(trio.current_time())
         self._move_wake_up()
 
     def _on_new_errors(self, errors: Mapping[str, PageKey]) -> None:
@@ -223,7 +233,7 @@ class LightSender:
                 )
             finally:
                 self._trouble = attempts.trouble
-                self._plan_next_call(attempts.result)
+                self._plan_next_call(attempts.result, attempts.repeat_pause)
                 with trio.CancelScope(shield=True):
                     await self._credentials.save()
                     await self._save()
@@ -236,13 +246,14 @@ class LightSender:
         configured = self._context.settings.local.config.network.seeds
         self._contacts.set_seeds([*map(str, configured), *self._credentials.file.seeds])
 
-    def _plan_next_call(self, result: CallResult) -> None:
+    def _plan_next_call(self, result: CallResult, repeat_pause: int) -> None:
         now, deliveries = trio.current_time(), self._deliveries
         if result.has_failed:
             self._schedule.on_failure(
                 result, now, errors_wait=deliveries.has_unsent_errors() or bool(self.check_ins)
             )
         else:
+            self._schedule.set_repeat_pause(repeat_pause)
             self._schedule.on_success(result, now, needs_repeat=deliveries.needs_repeat())
             if self.check_ins:  # a full node that knows them may return, and soon judge their jobs
                 self._schedule.on_change(now)

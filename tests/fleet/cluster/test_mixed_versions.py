@@ -256,3 +256,19 @@ def test_old_node_without_monthly_counts_shares_a_fleet_and_upgrades_whole(tmp_p
         assert wait_for(lambda: judge(old)) == [(1, 1, 1)]
         months = "SELECT * FROM months"
         wait_for(lambda: select(old, months) == select(new, months) != [])
+
+
+@pytest.mark.parametrize("old_role", ["full", "light"])
+def test_light_and_full_node_of_different_releases_count_exactly(tmp_path, old_role):
+    with ExitStack() as stack:
+        full, light = Machine(tmp_path / "full", stack), Machine(tmp_path / "light", stack)
+        old = full if old_role == "full" else light
+        old.environment["PYTHONPATH"] = str(unpack_release("7725e727", tmp_path / "source"))
+        light.join(full.found().invite("--light")).start()
+        light.report_now([error(1)] * 2)
+        wait_for(lambda: full.counts() == {name(1): 2})
+        light.report_now([error(1)] * 3)
+        wait_for(lambda: full.counts() == {name(1): 5})
+        light.report_now([error(1)])
+        assert light.stop() == 0
+        assert full.counts() == {name(1): 6}

@@ -26,11 +26,13 @@ from aggregator.patterns.members import record_pattern
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Decision
+from aggregator.state.light import LightMachine
 from aggregator.state.lookups import machine_name, machine_names, peers_named
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern
-from node.cluster.light import keeper
+from node.cluster.light import answers, keeper
 from node.cluster.light.answers import CallAnswers
 from node.config.schema import Retention
+from node.store.light import put_light_machines
 from node.store.store import find_sample
 from tests.integration.followers import ban, invitation, page, proof, two_nodes
 from tests.simulation.membership import FLEET, sign_as, verify, verify_peer
@@ -101,6 +103,25 @@ async def follow(node, other):
 
 def count(node):
     return sum(each.count for each in node.counts.ledger.sums(name(1)))
+
+
+async def test_receipt_asks_for_a_pause_that_follows_the_number_of_busy_light_nodes(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(answers, "COUNT_EVERY", 0)
+    async with full_nodes(tmp_path) as (fleet, alice, _):
+        worker = Worker()
+
+        async def add_machines(prefix, number, last_error):
+            machine = LightMachine("", "", KEY, alice.peer, 0.0, WINDOW, last_error, 0, b"")
+            rows = [machine._replace(peer=f"{prefix}-{each}") for each in range(number)]
+            await alice.store.commit([put_light_machines(rows)])
+            return (await worker.call(alice)).repeat_pause
+
+        assert await add_machines("former", 10_000, fleet.now() - 601) == 60
+        assert await add_machines("first", 1_500, fleet.now()) == 60
+        assert await add_machines("more", 1_500, fleet.now() - 599) == 120
+        assert await add_machines("many", 10_000, fleet.now()) == 300
 
 
 async def test_repeated_and_late_pages_count_once_on_both_holders(tmp_path):

@@ -17,25 +17,9 @@ from aggregator.schedules.plans import MOST_JOBS
 from aggregator.state.check_ins import CheckIn
 from node.cluster.light.sender import count_undelivered
 from node.store.store import put_value
-from tests.integration.scripted_fleet import FLEET, KEY, START, WORKER, ScriptedFleet, ask_to_join
+from tests.integration.scripted_fleet import FLEET, KEY, START, WORKER, ask_to_join
 
 HOUR = 3_600
-
-
-@pytest.fixture
-def make_fleet(tmp_path, monkeypatch):
-    async def run_without_thread(work, *args):
-        return work(*args)
-
-    def make(size=1, length=900):
-        fleets.append(ScriptedFleet(tmp_path, size, length))
-        return fleets[-1]
-
-    fleets: list[ScriptedFleet] = []
-    monkeypatch.setattr(trio.to_thread, "run_sync", run_without_thread)
-    yield make
-    for each in fleets:
-        each.store.db.close()
 
 
 def gaps(times):

@@ -4,20 +4,25 @@ import contextlib
 import dataclasses
 import math
 import socket
+from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import structlog
 import trio
-from starlette.applications import Starlette
 
-from node.api.metrics import CommonMetrics
-from node.api.server import serve
+from node.api.on_demand import Serve, serve_on_demand
 from node.config import Places, SetupError
 from node.config.live import LiveSettings
 from node.config.schema import value_of
 from node.http_server import HttpServer
 from node.ingest.sentry import SentryReceiver
 from node.ingest.sockets import CONTROL_MODE, Bound, Passed, bind, bind_loopback, bind_port
+
+if TYPE_CHECKING:
+    from starlette.applications import Starlette
+
+    from node.api.metrics import CommonMetrics
 
 log = structlog.get_logger("node")
 
@@ -43,8 +48,8 @@ async def serve_control(
     settings: LiveSettings,
     paths: Places,
     passed: Passed,
-    control: Starlette,
-    metrics: CommonMetrics,
+    control: "Starlette",
+    metrics: "CommonMetrics",
 ) -> None:
     """Start to answer on the control socket, and on the port for metrics if there is one."""
     await nursery.start(serve_socket, passed.get("control"), paths.control, control)
@@ -55,16 +60,29 @@ async def serve_control(
 async def serve_socket(
     passed: Bound | None,
     path: Path,
-    control: Starlette,
+    control: "Starlette",
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Answer on the control socket. Raises `SocketError` before it has started."""
+    from node.api.server import serve  # A light node starts without it.
+
     with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
         await serve(bound.socket, control, task_status)
 
 
+async def serve_socket_on_demand(
+    passed: Bound | None,
+    path: Path,
+    load: Callable[[], Serve],
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Like `serve_socket`, but it calls `load` for the first client."""
+    with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
+        await serve_on_demand(bound.socket, load, task_status)
+
+
 async def serve_port(
-    address: str, metrics: CommonMetrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    address: str, metrics: "CommonMetrics", task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
     """Serve the metrics on a loopback port. Any user can take that port first, so the node also runs without it."""
     try:

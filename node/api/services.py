@@ -79,6 +79,7 @@ class LightServices:
     eraser: "Eraser | None" = None
     occurrences: "OccurrenceStore | None" = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
+    started: float = 0.0  # Unix seconds
 
     @property
     def patterns(self) -> "Naming | None":

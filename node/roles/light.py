@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import socket
 from collections.abc import AsyncGenerator
 from functools import partial
 
@@ -10,8 +11,8 @@ import trio
 
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import MACHINE_CHARS, Decision, SharedState, kinds
-from node.api.light import LightAnswers, LightMetrics
-from node.api.server import light_application
+from node.api.light_state import LightState
+from node.api.on_demand import Serve
 from node.api.services import LightServices
 from node.clock import Clock, LoopDelay
 from node.cluster.light.sender import LightSender
@@ -23,8 +24,7 @@ from node.context import Context
 from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
-from node.ops.doctor.light import examine_light_node
-from node.ports import serve_control, serve_sentry
+from node.ports import serve_port, serve_sentry, serve_socket_on_demand
 from node.roles.common import Running, keep_occurrences, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
@@ -73,9 +73,9 @@ async def run_role(
         eraser,
         keeper.store,
         [salt],
+        clock.now(),
     )
-    answers = LightAnswers(services, partial(examine_light_node, services, paths))
-    metrics = LightMetrics(services)
+    state = LightState(services)
 
     async with trio.open_nursery() as nursery:
         if sender:
@@ -84,18 +84,40 @@ async def run_role(
         nursery.start_soon(services.loop.run)
         nursery.start_soon(eraser.run)
         nursery.start_soon(keeper.run)
-        await serve_control(
-            nursery, settings, paths, passed, light_application(answers, metrics), metrics
-        )
+        load = partial(_load_control_server, services, paths)
+        await nursery.start(serve_socket_on_demand, passed.get("control"), paths.control, load)
+        if config.control.metrics:
+            await nursery.start(_serve_metrics, services, config.control.metrics)
         await nursery.start(ingest.run, passed)
         nursery.start_soon(sentry.backlog.run)
         await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
-        yield Running(nursery, identity.peer, answers, answers.summary_line)
+        yield Running(nursery, identity.peer, state, state.summary_line)
         await sentry.backlog.drain()
         deadline = await stop_listening(nursery, ingest)
     await keeper.finish()
     if sender:  # all accepted records are stored by now
         await sender.finish(deadline)
+
+
+def _load_control_server(services: LightServices, paths: Places) -> Serve:
+    """This runs in a thread, so it only imports. The returned function runs in the event loop."""
+    from node.api.light import LightAnswers, LightMetrics
+    from node.api.server import light_application, serve
+    from node.ops.doctor.light import examine_light_node
+
+    async def serve_answers(listening: socket.socket) -> None:
+        answers = LightAnswers(services, partial(examine_light_node, services, paths))
+        await serve(listening, light_application(answers, LightMetrics(services)))
+
+    return serve_answers
+
+
+async def _serve_metrics(
+    services: LightServices, address: str, task_status: trio.TaskStatus[None]
+) -> None:
+    from node.api.light import LightMetrics
+
+    await serve_port(address, LightMetrics(services), task_status)
 
 
 def make_own_state(peer: str) -> SharedState:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.cluster.light.trouble import JOIN_AGAIN, NO_ADDRESS, SWITCHED_OFF, explain_silence
 from node.api.fleet.own_status import find_losses
-from node.api.light import find_troubles
+from node.api.light_state import find_troubles
 from node.api.schemas.status import Finding
 from node.api.services import LightServices
 from node.cluster.fleet_file import NODE_KEY, FleetFile, load_fleet

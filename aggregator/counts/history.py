@@ -238,18 +238,32 @@ class History:
 
     def machines(self, total: Total, counts: ServiceFilter | None = None) -> Slowly[Machines]:
         """The machines that had the errors of a total in its windows and days. `counts`: its filter."""
-        shares, least = Counter[int](), 0
+        shares = Counter[int]()
+        least = yield from self._visit_shares(total, counts, shares.update)
+        return Machines(shares, max(least, len(shares)))
+
+    def count_machines(self, total: Total) -> Slowly[tuple[set[int], int]]:
+        """The ids and the number of `machines`. It is much faster, because it does not add up their shares."""
+        ids = set[int]()
+        least = yield from self._visit_shares(total, None, ids.update)
+        return ids, max(least, len(ids))
+
+    def _visit_shares(
+        self, total: Total, counts: ServiceFilter | None, visit: Callable[[Shares], None]
+    ) -> Slowly[int]:
+        """Returns the most machines of one day, because its row may name only some of them."""
+        least = 0
         for signature in sorted({signature for signature, _, _ in total.sources}):
             for each, some in self._ledger.shares(signature, total.windows):
                 yield
                 if each.key in total.sources and (counts is None or select_sums([each], counts)):
-                    shares.update(some)
+                    visit(some)
             for day in list(self.rows(signature, machines=True)) if total.days else ():
                 yield
                 if day.key.day in total.days and day.key[:3] in total.sources:
-                    shares.update(dict.fromkeys(day.machines, 0))
+                    visit(dict.fromkeys(day.machines, 0))
                     least = max(least, day.machine_count)
-        return Machines(shares, max(least, len(shares)))
+        return least
 
 
 _Ranked = tuple[bool, bool, int, DayKey]  # an issue needs it; it is no single occurrence; its day

@@ -268,7 +268,9 @@ class RowBuilder:
             if rules_of(self._state).all:
                 row = yield from self._with_rules(row, standing)
             if listing.machines != "none":
-                row = yield from self._with_machines(row, *(yield from history.machines(known)), listing)
+                row = yield from self._with_machines(
+                    row, *(yield from history.count_machines(known)), listing
+                )
             rows.append(row)
         return rows
 

@@ -63,7 +63,7 @@ bench: $(STAMP) ## measure speed and memory beside their references (about 13 mi
 	@sh tools/unpack_rsyslog.sh "$(VENV)/rsyslog"
 	@$(BIN)/python -m tests.benchmarks $(BENCH_ARGS)
 
-bench-fleet: $(STAMP) ## measure a node of 200 machines that are replaced hourly, 2,000 light nodes and a year of counts; options: BENCH_ARGS=--help
+bench-fleet: $(STAMP) ## measure a fleet with a past, 10,000 imitated light nodes, a year of counts and 90 real nodes (about an hour); options: BENCH_ARGS=--help
 	@$(BIN)/python -m tests.benchmarks.fleet_size $(BENCH_ARGS)
 
 soak: $(STAMP) ## run valid, hostile and stalled clients against two nodes: make soak MINUTES=60

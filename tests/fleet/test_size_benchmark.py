@@ -47,3 +47,13 @@ def test_light_node_joins_a_fleet_of_any_age_with_little_traffic():
     young, old = (each.value for each in figures if each.name.endswith("traffic to join"))
     assert 0 < young < 100
     assert 0 < old < 100
+
+
+@pytest.mark.slow
+def test_real_fleet_keeps_exact_counts_and_one_issue_for_each_bug_after_its_filer_is_killed():
+    options = parse(["--real-full-nodes=3", "--real-light-nodes=2", "--idle-seconds=1"])
+    with ExitStack() as stack:
+        figures = {each.name: each.value for each in Benchmark(options, stack).measure_real()}
+    assert all(map(math.isfinite, figures.values())), figures
+    assert figures["real fleet, after the kill: issues"] == 20
+    assert figures["real fleet, after the kill: wrong counts"] == 0

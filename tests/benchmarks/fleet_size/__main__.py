@@ -1,7 +1,8 @@
-"""Prints what a large fleet costs, beside the goals. It has four parts:
+"""Prints what a large fleet costs, beside the goals. It has five parts:
 
 full: a real node loads the state of a large fleet. light: a real light node joins a young fleet, and that large one.
 crowd: imitated light nodes call three real full nodes. months: a node has a year of monthly counts.
+real: 30 real full nodes idle, then 60 real light nodes join, and a third of the full nodes are killed.
 
 Machines are replaced every hour. CPU times are those of the node's process. The exit status is 1 if a goal is missed.
 """
@@ -25,11 +26,12 @@ from tests.benchmarks.fleet_size.crowd import measure_crowd
 from tests.benchmarks.fleet_size.light import measure_light
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.benchmarks.fleet_size.months import measure_months
+from tests.benchmarks.fleet_size.real import measure_real_fleet
 from tests.benchmarks.fleet_size.state import HOUR, PAGE_HOURS, Size, write_state
 from tests.fleet.founding import KEYS
 from tests.integration import standin
 
-PARTS = ("full", "light", "crowd", "months")
+PARTS = ("full", "light", "crowd", "months", "real")
 MB = 1e6
 ABOUT = "generated.json"  # beside a generated database
 STALLED = 90.0  # seconds without a new row after which a new node has all that it will get
@@ -127,7 +129,20 @@ class Benchmark:
         options, nodes = self._options, [self._make_node(f"full-{each}") for each in (1, 2, 3)]
         minute = 1 if options.hurry else 60
         past = self._upgraded if self._upgraded.exists() else None
-        return measure_crowd(nodes, options.light_nodes, options.errors, options.minutes, minute, past)
+        worker = MeasuredNode(self._work / "worker", self._stack)
+        size, errors = options.light_nodes, options.errors
+        yield from measure_crowd(nodes, worker, size, errors, options.minutes, minute, past)
+        for node in (*nodes, worker):
+            node.kill()
+
+    def measure_real(self) -> Iterator[Figure]:
+        options, hub = self._options, self._stack.enter_context(standin.started())
+
+        def make_node(name: str) -> MeasuredNode:
+            return MeasuredNode(self._work / name, self._stack)
+
+        full, light = options.real_full_nodes, options.real_light_nodes
+        return measure_real_fleet(make_node, hub, full, light, options.idle_seconds)
 
     def measure_months(self) -> Iterator[Figure]:
         without, loaded, new = (self._make_node(f"months-{each}") for each in ("without", "with", "new"))
@@ -265,9 +280,16 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.fleet_size", description=__doc__)
     add, usual = parser.add_argument, Size()
     add("--parts", nargs="+", choices=PARTS, default=PARTS, help="to run (default: all)")
-    add("--light-nodes", type=int, default=2_000, help="in the crowd (default: %(default)s)")
-    add("--minutes", type=int, default=10, help="in which the crowd calls (default: %(default)s)")
-    add("--idle-seconds", type=int, default=120, help="of a light node (default: %(default)s)")
+    add("--light-nodes", type=int, default=10_000, help="in the crowd (default: %(default)s)")
+    add("--minutes", type=int, default=15, help="in which the whole crowd calls (default: %(default)s)")
+    add(
+        "--idle-seconds",
+        type=int,
+        default=120,
+        help="for which idle nodes are measured (default: %(default)s)",
+    )
+    add("--real-full-nodes", type=int, default=30, help="in the real fleet (default: %(default)s)")
+    add("--real-light-nodes", type=int, default=60, help="in the real fleet (default: %(default)s)")
     add("--machines", type=int, default=usual.machines, help="at a time (default: %(default)s)")
     add("--hours", type=int, help="of members (default: a month; above 200 machines, 26)")
     add("--errors", type=int, default=usual.errors, help="different ones (default: %(default)s)")
@@ -296,6 +318,8 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     light = options.light_nodes, options.minutes, options.idle_seconds
     if options.hours < PAGE_HOURS or min(*light, options.machines, options.errors, options.issues) < 1:
         parser.error(f"--hours must be at least {PAGE_HOURS}, and the other numbers at least 1")
+    if options.real_full_nodes < 2 or options.real_light_nodes < 0:
+        parser.error("--real-full-nodes must be at least 2, and --real-light-nodes at least 0")
     if options.state and options.state.exists() and not (options.state / ABOUT).exists():
         parser.error(f"{options.state} is not a generated state: name a new directory")
     return options
@@ -313,6 +337,7 @@ def main(arguments: list[str]) -> int:
             "light": benchmark.measure_light,
             "crowd": benchmark.measure_crowd,
             "months": benchmark.measure_months,
+            "real": benchmark.measure_real,
         }
         for figure in (each for part in PARTS if part in options.parts for each in parts[part]()):
             print(figure._replace(goal=None), flush=True)

@@ -1,48 +1,63 @@
 """Measures real full nodes while a crowd of imitated light nodes calls them.
 
-All join in the first minute. Each has 30 of 2,000 errors, with Zipf weights, and all occur again before each
-call. A call is a new connection to a random full node, and its time includes the delays of the imitation.
+First they join, 1,200 in a minute. The measured minutes follow. Each has 30 of 2,000 errors, with Zipf weights, and all
+occur again before each call. It calls as often as its receipt allows. A call is a new connection to a random full node,
+and its time includes the delays of the imitation.
+
+One real light node reports a new error three times a minute. Its delay ends when all full nodes have stored it.
 
 Memory counts as level if it grows by at most 5 % in the last third. The full nodes create no issues.
 """
 
+import itertools
 import math
 import shutil
 import statistics
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import trio
 
 from aggregator.cluster.invitation import read_token
+from aggregator.counts.page import window_at
 from node.api.schemas.errors import ErrorFilter
 from node.identity import verify_key
 from tests.benchmarks.cpu import cpu
+from tests.benchmarks.fleet_idle import WINDOW
 from tests.benchmarks.fleet_size.imitated import ENVIRONMENT, Crowd
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.fleet.fleet import difference
+from tests.fleet.fleet import name as name_error
+from tests.sender import Sender, error, new_session, numbered
 
 CORE = 50  # per cent
 GROWTH = 5  # per cent of the memory, in the last third of the run
+JOINING = 1_200  # light nodes in a minute
 AGREEING = 180.0  # seconds after the last call
 
 
 def measure_crowd(
     nodes: Sequence[MeasuredNode],
+    worker: MeasuredNode,
     size: int,
     errors: int,
     minutes: int,
     minute: float,
     past: Path | None = None,
 ) -> Iterator[Figure]:
-    """`minute`: its length in seconds. `past`: a state with which all nodes start."""
+    """`worker`: the real light node. `minute`: its length in seconds. `past`: a state with which all nodes start."""
     start_fleet(nodes, past)
-    token = read_token(nodes[0].invite("--light"), verify_key, bool)
+    invitation = nodes[0].invite("--light")
+    worker.run("join", given=invitation)
+    worker.start()
+    token = read_token(invitation, verify_key, bool)
     crowd = Crowd(token, [node.control.peers(brief=True)[0].address for node in nodes], size, errors)
     print(f"{size:,} light nodes call the processes", *(node.pid for node in nodes), flush=True)
-    watch = Watch(nodes, crowd)
-    trio.run(watch.run, minutes, minute)
+    watch, joining = Watch(nodes, worker, crowd), math.ceil(size / JOINING)
+    trio.run(watch.run, joining, minutes, minute)
     ended = time.monotonic()
     while (wrong := count_wrong(nodes, crowd)) and time.monotonic() < ended + AGREEING:
         time.sleep(2)
@@ -51,17 +66,24 @@ def measure_crowd(
     yield Figure("crowd: occurrences", crowd.counts.total(), "")
     yield Figure("crowd: wrong counts, on all nodes", wrong, "", 0)
     known = min(node.control.light_summary().machines for node in nodes)
-    yield Figure("crowd: machines that a node does not know", size - known, "", 0)
+    yield Figure("crowd: machines that a node does not know", size + 1 - known, "", 0)
     for outcome, count in sorted(({"busy": 0, "failed": 0} | crowd.outcomes).items()):
         yield Figure(f"crowd: calls, {outcome}", count, "")
     for name, share in (("median", 0.5), ("99th percentile", 0.99), ("longest", 1)):
         yield Figure(f"crowd: time of a call, {name}", quantile_ms(crowd.latencies, share), "ms")
     yield Figure("crowd: longest delay of a turn", crowd.lateness, "s", minute / 2)
+    yield Figure("crowd: pause between repeats", worker.control.status().deliveries.repeat_pause, "s")
+    for name, share in (("median", 0.5), ("longest", 1)):
+        yield Figure(f"crowd: delay of a new error, {name}", quantile_ms(watch.delays, share), "ms")
     for node in nodes:
-        name, shares, memory = f"crowd: {node.directory.name}", watch.shares[node], watch.memory[node]
+        name = f"crowd: {node.directory.name}"
+        shares, memory = watch.shares[node][joining:], watch.memory[node][joining:]
         growth = 100 * (memory[-1] / memory[(len(memory) - 1) * 2 // 3] - 1)
         yield Figure(f"{name}, share of a core", statistics.mean(shares), "%", CORE)
         yield Figure(f"{name}, in its busiest minute", max(shares), "%")
+        yield Figure(
+            f"{name}, while the crowd joins", statistics.mean(watch.shares[node][:joining]), "%"
+        )
         yield Figure(f"{name}, memory", memory[-1], "MiB")
         yield Figure(f"{name}, growth in the last third", growth, "%", GROWTH)
         yield Figure(f"{name}, errors with a sample", node.inventory()["errors with a sample"], "")
@@ -89,20 +111,42 @@ def start_fleet(nodes: Sequence[MeasuredNode], past: Path | None) -> None:
 
 
 class Watch:
-    """Prints a line every minute. It reads only the kernel's figures, so it costs the nodes nothing."""
+    """Prints a line every minute. It reads only the kernel and the databases, so it costs the nodes nothing."""
 
-    def __init__(self, nodes: Sequence[MeasuredNode], crowd: Crowd) -> None:
-        self._nodes, self._crowd = nodes, crowd
+    def __init__(self, nodes: Sequence[MeasuredNode], worker: MeasuredNode, crowd: Crowd) -> None:
+        self._nodes, self._worker, self._crowd = nodes, worker, crowd
+        self.delays: list[float] = []  # seconds
         self.shares = {node: list[float]() for node in nodes}  # per cent of a core
         self.memory = {node: list[float]() for node in nodes}
 
-    async def run(self, minutes: int, minute: float) -> None:
+    async def run(self, joining: int, minutes: int, minute: float) -> None:
         names = "".join(f"{node.directory.name:>14}" for node in self._nodes)
         print(f"min{names} crowd calls  busy  med ms  99% ms")
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._crowd.run, minutes, minute)
-            for number in range(1, minutes + 1):
+            nursery.start_soon(self._crowd.report, joining, joining + minutes, minute)
+            nursery.start_soon(self._time_new_errors, joining * minute, minutes * minute, minute / 3)
+            for number in range(1 - joining, minutes + 1):
                 print(f"{number:3}{await self._watch(minute)}", flush=True)
+
+    async def _time_new_errors(self, start: float, seconds: float, every: float) -> None:
+        await trio.sleep(start)
+        end, peer = trio.current_time() + seconds, self._worker.control.status().node
+        for number in itertools.takewhile(lambda _: trio.current_time() < end, itertools.count()):
+            began = trio.current_time()
+            self.delays.append(await trio.to_thread.run_sync(self._time_new_error, number, peer))
+            await trio.sleep_until(began + every)
+
+    def _time_new_error(self, number: int, peer: str) -> float:
+        began, window = time.monotonic(), window_at(time.time(), WINDOW)
+        with closing(Sender(self._worker.socket)) as sender:
+            sender.hello(new_session())
+            sender.send(*numbered([error(number)]))
+            sender.answers_to(1)
+        query = f"""count(*) FROM pages WHERE window IN ({window}, {window + WINDOW}) AND peer = '{peer}'
+            AND instr(body, CAST('{name_error(number)}' AS BLOB))"""
+        for node in self._nodes:
+            node.wait_until(partial(node.select, query), "get the new error")
+        return time.monotonic() - began
 
     async def _watch(self, seconds: float) -> str:
         crowd, began, own = self._crowd, time.monotonic(), time.process_time()

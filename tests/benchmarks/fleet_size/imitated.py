@@ -23,6 +23,7 @@ from aggregator.cluster.light.messages import (
     read_answer,
 )
 from aggregator.cluster.light.proof import LightProof, mark_light
+from aggregator.cluster.light.repeats import SHORTEST_PAUSE, limit_pause
 from aggregator.cluster.membership import Member, request_admission
 from aggregator.counts.page import Origin, Page, PageKey, message_to_sign, window_at, write_body
 from aggregator.counts.tally import Seen, Tally, add
@@ -70,6 +71,25 @@ class Crowd:
             for node in self._nodes:
                 nursery.start_soon(take_turns, node, trio.current_time() + self.random.random() * period)
 
+    async def report(self, joining: int, minutes: int, minute: float) -> None:
+        """The nodes join during the first `joining` minutes, and then repeat as often as their receipts allow.
+
+        `minutes`: of the whole run. `minute`: its length in seconds.
+        """
+        began = trio.current_time()
+
+        async def keep_calling(node: ImitatedNode, due: float) -> None:
+            while due < began + minutes * minute:
+                await trio.sleep_until(due)
+                self.lateness = max(self.lateness, trio.current_time() - due)
+                node.count_errors(time.time())
+                await node.deliver()
+                due += node.repeat_pause / 60 * minute * self.random.uniform(0.9, 1)
+
+        async with trio.open_nursery() as nursery:
+            for node in self._nodes:
+                nursery.start_soon(keep_calling, node, began + self.random.random() * joining * minute)
+
 
 class ImitatedNode:
     def __init__(self, crowd: Crowd, number: int, errors: list[Error]) -> None:
@@ -84,17 +104,23 @@ class ImitatedNode:
         self._window, self._sequence, self._tallies = 0, 0, dict[str, Tally]()
         self._uncopied: dict[PageKey, Page] = {}
         self._identified: set[str] = set()
+        self.repeat_pause = SHORTEST_PAUSE
 
     def count_errors(self, now: float) -> None:
-        """Every error occurs again."""
+        """Every error occurs again. If a window has ended since the last call, it also occurred in that window."""
         if (window := window_at(now, self._token.length)) != self._window:
+            if self._tallies:
+                self._write_page(self._window + self._token.length - 1)
             self._window, self._tallies = window, {}
+        self._write_page(now)
+
+    def _write_page(self, now: float) -> None:
         for signature, error in self._errors.items():
             seen = self._invent_occurrences(error, now)
             self._tallies[signature] = add(self._tallies.get(signature), seen)
             self._crowd.counts[signature] += seen.count
         self._sequence += 1
-        key = mark_light(PageKey(self._origin, window, 0))
+        key = mark_light(PageKey(self._origin, self._window, 0))
         page = Page(key, self._sequence, write_body(list(self._tallies.values())))
         sig = self._identity.sign(message_to_sign(page, self._token.fleet, self._token.length))
         self._uncopied[key] = replace(page, signature=sig)
@@ -138,6 +164,7 @@ class ImitatedNode:
         receipt = await ask(call, Deliver(self._proof, self._path, pages, samples))
         assert isinstance(receipt, Receipt), receipt
         assert not receipt.refused, receipt.refused
+        self.repeat_pause = limit_pause(receipt.repeat_pause)
         if receipt.member:
             self._proof, self._path = replace(self._proof, member=receipt.member), receipt.path
         return receipt

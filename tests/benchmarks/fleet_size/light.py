@@ -17,7 +17,7 @@ from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.fleet.founding import HOST
 
-JOIN_KB, MEMORY_MIB, IDLE_PERCENT = 100, 75, 0.1  # the goals
+JOIN_KB, MEMORY_MIB, IDLE_PERCENT = 100, 55, 0.1  # the goals
 
 
 def measure_light(label: str, full: MeasuredNode, light: MeasuredNode, idle: float) -> Iterator[Figure]:

@@ -87,9 +87,13 @@ class Ledger(Summaries):
             before = gone.pop(tally.key, None)
             if before == tally:
                 continue
+            sums = self._open(window, tally.signature)
             if before and not continues(tally, before):
                 rewritten.add(tally.signature)
-            self._open(window, tally.signature).add(tally, machine, before)
+            elif before and sums.add_repeats(tally, machine, before):
+                self._add_tally(tally, window, peer, (), counted=before.count)
+                continue
+            sums.add(tally, machine, before)
             self._add_tally(tally, window, peer, (machine,))
             if before:
                 self._count(before, window, -before.count)

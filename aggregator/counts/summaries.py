@@ -241,7 +241,10 @@ class Summaries:
         if signature in self._errors:
             self._errors[signature].is_stale = True
 
-    def _add_tally(self, tally: Tally, window: int, peer: str, machines: Collection[int]) -> None:
+    def _add_tally(
+        self, tally: Tally, window: int, peer: str, machines: Collection[int], counted: int = 0
+    ) -> None:
+        """`counted`: the occurrences that an earlier version of this tally has added."""
         error = self._errors.get(tally.signature) or self._insert(
             tally.signature, ErrorSummary(group_of(tally), tally.related_key, (peer, tally.user))
         )
@@ -252,7 +255,7 @@ class Summaries:
         if tally.at_least:
             error.mark_undercounted(tally.service, window)
             self._larger.add(error.group)
-        self._count(tally, window, tally.count)
+        self._count(tally, window, tally.count - counted)
 
     def _count(self, tally: Tally, window: int, count: int) -> None:
         error = self._errors[tally.signature]

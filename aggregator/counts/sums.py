@@ -93,6 +93,32 @@ class WindowSums:
         )
         self._parts[kind] = new, shares
 
+    def add_repeats(self, tally: Tally, machine: int, before: Tally) -> bool:
+        """Does the work of `add` in one step. Returns False, and changes nothing, unless the tally has only grown."""
+        kind, repeats = _kind_of(tally), tally.count - before.count
+        is_alike = kind == _kind_of(before) and (tally.first, tally.at_least) == (
+            before.first,
+            before.at_least,
+        )
+        if repeats <= 0 or not is_alike:
+            return False
+        old, shares = self._parts[kind]
+        if old.count == before.count:  # The sum of a single tally must stay equal to it.
+            return False
+        shares[machine] += repeats
+        others = (each for each in old.samples if each not in before.samples)
+        new = replace(
+            old,
+            count=old.count + repeats,
+            last=max(old.last, tally.last),
+            releases=_add_difference(old.releases, tally.releases, before.releases),
+            environments=_add_difference(old.environments, tally.environments, before.environments),
+            samples=tuple(dict.fromkeys((*tally.samples, *others)))[:SAMPLES],
+            affected=affected.merge(old.affected, tally.affected),
+        )
+        self._parts[kind] = new, shares
+        return True
+
     def _subtract(self, tally: Tally, machine: int) -> None:
         kind = _kind_of(tally)
         old, shares = self._parts.pop(kind)
@@ -127,3 +153,9 @@ def _kind_of(tally: Tally) -> tuple[object, ...]:
 
 def _add(counts: Mapping[str, int], more: Mapping[str, int], times: int) -> dict[str, int]:
     return {name: count + times * more[name] for name, count in counts.items()}
+
+
+def _add_difference(
+    counts: Mapping[str, int], now: Mapping[str, int], before: Mapping[str, int]
+) -> dict[str, int]:
+    return {name: count + now[name] - before[name] for name, count in counts.items()}

@@ -184,6 +184,13 @@ class Digest(Offer):
         page = self._ledger.page(key)
         return page if page and page.signature else None
 
+    def version(self, key: PageKey) -> Version | None:
+        """Sync asks this for every changed page, so it avoids reading and hashing a stored body."""
+        if key in self._pages.get(key.window, ()) or key.window not in self._sums:
+            return super().version(key)
+        rank = self._ledger.cache.rank(key)
+        return Version(key, *rank) if rank else None
+
     def versions(self, window: int, after: PageKey | None = None) -> Iterator[Version]:
         """The versions of a window by key, or those behind `after`."""
         ranks = self._ledger.cache.ranks(window) if window in self._sums else {}

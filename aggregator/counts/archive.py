@@ -29,6 +29,10 @@ class CountArchive:
         """The versions of the signed pages of a window."""
         return {}
 
+    def rank(self, key: PageKey) -> PageRank | None:
+        """The version of one signed page."""
+        return self.ranks(key.window).get(key)
+
     def keys_of(self, peer: str) -> list[PageKey]:
         return []
 

@@ -69,8 +69,10 @@ VerifyPeer = Callable[[str, bytes, bytes], bool]  # (peer id, message, signature
 
 
 def newer(theirs: Page, ours: Page | None) -> bool:
-    """Whether `theirs` replaces `ours`."""
-    return ours is None or theirs.rank() > ours.rank()
+    """Whether `theirs` replaces `ours`. Only different pages with the same sequence are hashed."""
+    if ours is None or theirs.sequence != ours.sequence:
+        return ours is None or theirs.sequence > ours.sequence
+    return theirs != ours and theirs.rank() > ours.rank()
 
 
 def message_to_sign(page: Page, fleet: bytes, length: int) -> bytes:

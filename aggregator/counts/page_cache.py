@@ -66,6 +66,13 @@ class PageCache:
                 ranks[key] = content[0].rank()
         return ranks
 
+    def rank(self, key: PageKey) -> PageRank | None:
+        """The version of one signed page."""
+        if key not in self._held.get(key.window, ()):
+            return self._archive.rank(key)
+        page = self.page(key)
+        return page.rank() if page and page.signature else None
+
     def keys_of(self, peer: str) -> list[PageKey]:
         keys = {key for key in self._archive.keys_of(peer) if key not in self._held.get(key.window, ())}
         return sorted(keys.union(key for key in self._held_keys() if key.origin.peer == peer))

@@ -76,6 +76,13 @@ class StoredCounts(CountArchive):
         )
         return dict(self._select(query, (window,), convert))
 
+    def rank(self, key: PageKey) -> PageRank | None:
+        query = (
+            f"SELECT sequence, hash FROM pages INDEXED BY page_versions WHERE {PAGE_KEY} AND hash > x''"
+        )
+        found = self._select(query, (*key.origin, *key[1:]), lambda sequence, hashed: (sequence, hashed))
+        return found[0] if found else None
+
     def keys_of(self, peer: str) -> list[PageKey]:
         def convert(incarnation: str, window: int, number: int) -> PageKey:
             return PageKey(Origin(peer, incarnation), window, number)

@@ -4,8 +4,9 @@ A node holds one copy for each source. A sample has two names: its id, and the n
 newest sample of that source. Both are strings, so older nodes pass on a question for either.
 """
 
+import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from sqlite3 import Connection
 from typing import NamedTuple
 
@@ -66,6 +67,15 @@ def find_newest(db: Connection, source: Key, last_day: int = LAST_DAY) -> Held |
         WHERE signature = ? AND service = ? AND user = ? AND day <= ? ORDER BY day DESC LIMIT 1"""
     row = db.execute(query, (*source, last_day)).fetchone()
     return Held(*row) if row else None
+
+
+def find_days(db: Connection, sources: Sequence[Key], last_day: int) -> dict[Key, int]:
+    """The day of the newest sample of each source, or -1. One query serves all of them."""
+    query = """SELECT coalesce(max(day), -1) FROM json_each(?) AS source LEFT JOIN samples
+        ON signature = json_extract(source.value, '$[0]') AND service = json_extract(source.value, '$[1]')
+        AND user = json_extract(source.value, '$[2]') AND day <= ? GROUP BY source.key ORDER BY source.key"""
+    rows = db.execute(query, (json.dumps(sources), last_day))
+    return {source: day for source, (day,) in zip(sources, rows, strict=True)}
 
 
 def find_named(db: Connection, names: Iterable[str]) -> list[Held]:

@@ -30,7 +30,7 @@ from node.cluster.gossip import Intake
 from node.cluster.network import Network
 from node.context import Context
 from node.store import Connection, StoreError
-from node.store.copies import Copy, find_newest, put_copies
+from node.store.copies import Copy, find_days, find_newest, put_copies
 from node.store.store import Sample
 
 PROTOCOL = "/error-aggregator/light-copy/1"
@@ -159,9 +159,7 @@ class ParcelKeeper:
             await self._store.commit([partial(_put_samples, samples=samples, latest=tomorrow)])
         await self._intake.commit(Validated.join([each.validated for each in unpacked]))
         sources = {source for each in unpacked for source in each.needs}
-        days = await self._store.read(
-            lambda db: {each: _find_day(db, each, tomorrow) for each in sources}
-        )
+        days = await self._store.read(lambda db: find_days(db, list(sources), tomorrow))
         return [_sum_up(each, days) for each in unpacked]
 
 

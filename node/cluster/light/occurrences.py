@@ -11,6 +11,7 @@ from aggregator.occurrences.occurrence import Occurrence
 from node.store.occurrences import OccurrenceStore
 
 RATE = 50  # a second, from all light nodes
+FEWEST = 25  # A smaller allowance is not worth a further request.
 # Callers at the same moment are offered the same allowance. It takes so many more, and then offers none for a while.
 OVERDRAFT = 5 * OCCURRENCES_SENT
 
@@ -29,4 +30,5 @@ class HandedOccurrences:
         self._allowance.spend(len(taken), now)
         for each in taken:
             self._store.add(replace(each, heading=replace(each.heading, machine=machine)))
-        return max(0, round(self._allowance.left(now)))
+        left = round(self._allowance.left(now))
+        return left if left >= FEWEST else 0

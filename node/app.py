@@ -28,6 +28,8 @@ from node.store import open_store
 log = structlog.get_logger("node")
 
 NO_MANAGER = Manager()
+# A batch of pages makes and drops about this many objects. The collector need not look at them.
+YOUNG_OBJECTS = 10_000
 
 
 async def run(
@@ -89,6 +91,7 @@ async def run_services(
 
         # else each full collection looks at all modules again, for a tenth of a second
         gc.freeze()
+        gc.set_threshold(YOUNG_OBJECTS)
         log.info("node started", peer=node.peer, directory=str(paths.directory), config=str(loaded.path))
         manager.ready()
         task_status.started()

@@ -63,6 +63,8 @@ ROWS_AT_ONCE = 64  # of the history that are removed without a pause
 # With more than this in memory, the node saves before it takes further data from its neighbours.
 UNSAVED_PAGES = 512
 UNSAVED_SUMS = 8_192
+# The pages of a busy fleet change the same sums again and again. This many sums can wait for the next regular save.
+FEW_SUMS = 2_048
 BYTES_AT_ONCE = 32 * 1024 * 1024  # of samples that are removed
 
 
@@ -137,12 +139,15 @@ class CountStore:
 
     async def merge(self, others: Sequence[Content], light: Sequence[LightMachine] = ()) -> None:
         """Take over pages of other nodes, which were checked, with their `light` authors. Raises `StoreError`."""
-        if len(self.ledger.cache) > UNSAVED_PAGES or len(self.ledger.unsaved_sums) > UNSAVED_SUMS:
+        sums = len(self.ledger.unsaved_sums)
+        if sums > (FEW_SUMS if len(self.ledger.cache) > UNSAVED_PAGES else UNSAVED_SUMS):
             await self.save()
         async with self._lock:
+            if len(self.ledger.cache) > UNSAVED_PAGES:
+                self.ledger.cache.clear()  # These pages are committed.
             newest: dict[PageKey, Content] = {}
-            for page, tallies in sorted(others, key=lambda content: content[0].rank()):
-                known = self.ledger.page(page.key)
+            for page, tallies in others:
+                known = newest[page.key][0] if page.key in newest else self.ledger.page(page.key)
                 if page.key.window >= self.ledger.horizon and newer(page, known):
                     newest[page.key] = page, tallies
             if not newest:

@@ -457,6 +457,8 @@ class Batcher:
 
     async def _gather(self) -> None:
         """Let the batch grow. In a burst, a commit after each slice would cost a third of the time."""
+        if self.keeper:
+            self.keeper.pause()  # Counting comes first.
         with trio.move_on_after(GATHER):
             while self._can_wait():
                 self._round_began = trio.Event()

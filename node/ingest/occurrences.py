@@ -106,10 +106,12 @@ class OccurrenceKeeper:
             record = _compress(record)
         allowance.spend(1, now)
         free = WAITING_BYTES - self._bytes.total() - record.size
-        if free >= (self._bytes[error.user] + record.size) * LEFT_FREE:
-            self._bytes[error.user] += record.size
-            self._queues.setdefault(error.user, deque()).append(self._keep(record, erased))
-            self._added.set()
+        if free < (self._bytes[error.user] + record.size) * LEFT_FREE:
+            # No room is freed during a pause, and each further offer would slow a burst down.
+            return max(self._paused_until - now, 0.0)
+        self._bytes[error.user] += record.size
+        self._queues.setdefault(error.user, deque()).append(self._keep(record, erased))
+        self._added.set()
         return 0.0
 
     def _note_busy(self, signature: str, now: float) -> bool:

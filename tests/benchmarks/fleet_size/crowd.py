@@ -1,8 +1,8 @@
 """Measures real full nodes while a crowd of imitated light nodes calls them.
 
-First they join, 1,200 in a minute. The measured minutes follow. Each has 30 of 2,000 errors, with Zipf weights, and all
-occur again before each call. It calls as often as its receipt allows. A call is a new connection to a random full node,
-and its time includes the delays of the imitation.
+First they join, with one call each. The measured minutes follow. Each has 30 of 2,000 errors, with Zipf weights, and
+all occur again before each call. It calls as often as its receipt allows. A call is a new connection to a random full
+node, and its time includes the delays of the imitation.
 
 One real light node reports a new error three times a minute. Its delay ends when all full nodes have stored it.
 
@@ -35,7 +35,6 @@ from tests.sender import Sender, error, new_session, numbered
 
 CORE = 50  # per cent
 GROWTH = 5  # per cent of the memory, in the last third of the run
-JOINING = 1_200  # light nodes in a minute
 AGREEING = 180.0  # seconds after the last call
 
 
@@ -56,8 +55,13 @@ def measure_crowd(
     token = read_token(invitation, verify_key, bool)
     crowd = Crowd(token, [node.control.peers(brief=True)[0].address for node in nodes], size, errors)
     print(f"{size:,} light nodes call the processes", *(node.pid for node in nodes), flush=True)
-    watch, joining = Watch(nodes, worker, crowd), math.ceil(size / JOINING)
-    trio.run(watch.run, joining, minutes, minute)
+    began = time.monotonic()
+    trio.run(crowd.join)
+    yield Figure("crowd: time until all have joined", time.monotonic() - began, "s")
+    crowd.outcomes.clear()
+    crowd.latencies.clear()
+    watch = Watch(nodes, worker, crowd)
+    trio.run(watch.run, minutes, minute)
     ended = time.monotonic()
     while (wrong := count_wrong(nodes, crowd)) and time.monotonic() < ended + AGREEING:
         time.sleep(2)
@@ -76,14 +80,10 @@ def measure_crowd(
     for name, share in (("median", 0.5), ("longest", 1)):
         yield Figure(f"crowd: delay of a new error, {name}", quantile_ms(watch.delays, share), "ms")
     for node in nodes:
-        name = f"crowd: {node.directory.name}"
-        shares, memory = watch.shares[node][joining:], watch.memory[node][joining:]
+        name, shares, memory = f"crowd: {node.directory.name}", watch.shares[node], watch.memory[node]
         growth = 100 * (memory[-1] / memory[(len(memory) - 1) * 2 // 3] - 1)
         yield Figure(f"{name}, share of a core", statistics.mean(shares), "%", CORE)
         yield Figure(f"{name}, in its busiest minute", max(shares), "%")
-        yield Figure(
-            f"{name}, while the crowd joins", statistics.mean(watch.shares[node][:joining]), "%"
-        )
         yield Figure(f"{name}, memory", memory[-1], "MiB")
         yield Figure(f"{name}, growth in the last third", growth, "%", GROWTH)
         yield Figure(f"{name}, errors with a sample", node.inventory()["errors with a sample"], "")
@@ -119,17 +119,16 @@ class Watch:
         self.shares = {node: list[float]() for node in nodes}  # per cent of a core
         self.memory = {node: list[float]() for node in nodes}
 
-    async def run(self, joining: int, minutes: int, minute: float) -> None:
+    async def run(self, minutes: int, minute: float) -> None:
         names = "".join(f"{node.directory.name:>14}" for node in self._nodes)
         print(f"min{names} crowd calls  busy  med ms  99% ms")
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._crowd.report, joining, joining + minutes, minute)
-            nursery.start_soon(self._time_new_errors, joining * minute, minutes * minute, minute / 3)
-            for number in range(1 - joining, minutes + 1):
+            nursery.start_soon(self._crowd.report, minutes, minute)
+            nursery.start_soon(self._time_new_errors, minutes * minute, minute / 3)
+            for number in range(1, minutes + 1):
                 print(f"{number:3}{await self._watch(minute)}", flush=True)
 
-    async def _time_new_errors(self, start: float, seconds: float, every: float) -> None:
-        await trio.sleep(start)
+    async def _time_new_errors(self, seconds: float, every: float) -> None:
         end, peer = trio.current_time() + seconds, self._worker.control.status().node
         for number in itertools.takewhile(lambda _: trio.current_time() < end, itertools.count()):
             began = trio.current_time()

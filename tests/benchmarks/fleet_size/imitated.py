@@ -23,7 +23,7 @@ from aggregator.cluster.light.messages import (
     read_answer,
 )
 from aggregator.cluster.light.proof import LightProof, mark_light
-from aggregator.cluster.light.repeats import SHORTEST_PAUSE, limit_pause
+from aggregator.cluster.light.repeats import SHORTEST_PAUSE, choose_pause, limit_pause
 from aggregator.cluster.membership import Member, request_admission
 from aggregator.counts.page import Origin, Page, PageKey, message_to_sign, window_at, write_body
 from aggregator.counts.tally import Seen, Tally, add
@@ -37,6 +37,7 @@ from tests.benchmarks.occurrences import invent
 ENVIRONMENT = "spot"  # it tells the counts of the crowd from those of the past
 TIMEOUT = 20.0  # seconds to connect, and for one answer
 AT_ONCE = 600  # calls: more than three nodes have places, and fewer than a process has descriptors
+JOINING = 64  # This many nodes join at once.
 ATTEMPTS = 6  # in one turn; after them, the next turn repeats the pages
 
 
@@ -71,12 +72,22 @@ class Crowd:
             for node in self._nodes:
                 nursery.start_soon(take_turns, node, trio.current_time() + self.random.random() * period)
 
-    async def report(self, joining: int, minutes: int, minute: float) -> None:
-        """The nodes join during the first `joining` minutes, and then repeat as often as their receipts allow.
+    async def join(self) -> None:
+        """Every node makes its first call, as soon as the full nodes can take it."""
+        waiting = iter(self._nodes)
 
-        `minutes`: of the whole run. `minute`: its length in seconds.
-        """
-        began = trio.current_time()
+        async def join_next() -> None:
+            for node in waiting:
+                node.count_errors(time.time())
+                await node.deliver()
+
+        async with trio.open_nursery() as nursery:
+            for _ in range(JOINING):
+                nursery.start_soon(join_next)
+
+    async def report(self, minutes: int, minute: float) -> None:
+        """Every node calls as often as its receipts allow. `minute`: its length in seconds."""
+        began, pause = trio.current_time(), choose_pause(len(self._nodes)) / 60 * minute
 
         async def keep_calling(node: ImitatedNode, due: float) -> None:
             while due < began + minutes * minute:
@@ -88,7 +99,7 @@ class Crowd:
 
         async with trio.open_nursery() as nursery:
             for node in self._nodes:
-                nursery.start_soon(keep_calling, node, began + self.random.random() * joining * minute)
+                nursery.start_soon(keep_calling, node, began + self.random.random() * pause)
 
 
 class ImitatedNode:

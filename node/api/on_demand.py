@@ -20,7 +20,7 @@ log = structlog.get_logger("control")
 
 BACKLOG = 512  # This many clients can wait while the server is loaded.
 PATIENCE = 2.0  # A refused client has this many seconds to send its request and read the answer.
-RESTART = "restart the node, for example with: sudo systemctl restart error-aggregator"
+RESTART = "restart the node (service: systemctl restart error-aggregator)"
 UPGRADED = "error-aggregator was upgraded or reinstalled after this node started"
 
 Serve = Callable[[socket.socket], Awaitable[None]]

@@ -104,9 +104,9 @@ class Story:
                 assert fields(found) == fields(total(pairs))
                 assert (signature in source) == bool(pairs)
                 if found:
-                    assert set(finish(history.machines(found)).shares) == {
-                        machine_id(peer) for peer, _ in pairs
-                    }
+                    machines = {machine_id(peer) for peer, _ in pairs}
+                    assert set(finish(history.machines(found)).shares) == machines
+                    assert finish(history.count_machines(found)) == (machines, len(machines))
             shares = sum((Counter({machine_id(peer): each.count}) for peer, each in recent), Counter())
             if found := finish(ledger.total([signature])):
                 assert finish(history.machines(found)).shares == shares
@@ -146,6 +146,19 @@ async def busy_node(machines):
             await node.hear(f"machine {window}-{number}", 2, ERRORS, releases={"1": 2})
     await node.expire()
     return node
+
+
+async def test_pages_leave_the_memory_before_their_sums_are_saved_and_a_crash_loses_nothing(monkeypatch):
+    monkeypatch.setattr("node.store.counts.UNSAVED_PAGES", 1)
+    story = Story(1)
+    await story.restart()
+    for _ in range(60):
+        await story.grow()
+        assert len(story.node.ledger.cache) <= 2
+        story.check()
+    assert not story.node.ledger.archive.sums(name(0), story.node.ledger.windows(), shares=False)
+    await story.restart()
+    story.check()
 
 
 async def test_a_start_a_list_and_a_verdict_read_neither_pages_nor_sums():

@@ -7,7 +7,7 @@ once, with its first 28 bytes. Recorded bytes open nothing when somebody sends t
 Somebody with an old invitation has the key, too. So callers in their handshake take no place of a link, either.
 """
 
-from collections import Counter, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import AsyncGenerator, Callable, Generator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
@@ -269,7 +269,24 @@ class HandshakeTurns:
             caller.turns = None
 
 
-async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> KnownCaller:
+class RecentNonces:
+    """The latest `NONCES`. Unlike a deque, it finds one without a scan, which every call of a light node would pay."""
+
+    def __init__(self) -> None:
+        self._nonces = OrderedDict[bytes, None]()
+
+    def __contains__(self, nonce: bytes) -> bool:
+        return nonce in self._nonces
+
+    def append(self, nonce: bytes) -> None:
+        self._nonces[nonce] = None
+        if len(self._nonces) > NONCES:
+            self._nonces.popitem(last=False)
+
+
+async def check_key(
+    caller: ReadWriteCloser, psk: str, nonces: RecentNonces | deque[bytes]
+) -> KnownCaller:
     """Wait until the caller has shown the key. Raises NetworkError. `nonces` of earlier callers open nothing."""
     shown = b""
     with trio.move_on_after(WAIT_SECONDS):

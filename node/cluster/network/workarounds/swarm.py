@@ -1,6 +1,5 @@
 """The part of libp2p that owns the connections, without what ends a node or locks its members out."""
 
-from collections import deque
 from contextlib import nullcontext
 from typing import Any, cast
 
@@ -22,9 +21,9 @@ from multiaddr import Multiaddr
 
 from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import (
-    NONCES,
     HandshakeTurns,
     Links,
+    RecentNonces,
     SaidNothing,
     StrangerQueue,
     WaitingRoom,
@@ -48,7 +47,7 @@ class GuardedSwarm(Swarm):
     _waiting: WaitingRoom
     _greeting: WaitingRoom
     _handshakes: HandshakeTurns
-    _nonces: deque[bytes]
+    _nonces: RecentNonces
     _strangers: StrangerQueue
 
     @classmethod
@@ -67,7 +66,7 @@ class GuardedSwarm(Swarm):
         guarded._waiting = WaitingRoom()
         guarded._greeting = WaitingRoom()
         guarded._handshakes = HandshakeTurns()
-        guarded._nonces = deque(maxlen=NONCES)
+        guarded._nonces = RecentNonces()
         guarded._strangers = StrangerQueue()
         guarded._guard_streams()
         # It counts every connection that is refused for ever: after a thousand nobody comes in.

@@ -27,8 +27,10 @@ from node.cluster.network.links import (
     HANDSHAKES,
     HELLO,
     NONCE_BYTES,
+    NONCES,
     HandshakeTurns,
     KnownCaller,
+    RecentNonces,
     StrangerQueue,
     machine_of,
     most_crowded,
@@ -326,3 +328,10 @@ async def test_node_keeps_no_record_of_a_stranger_that_answers_pings(tmp_path: P
         monitor._ping_connection = ping
         await monitor._check_connection_health(peer_id, connection)
         assert peer_id not in swarm.peerstore.peer_ids()
+
+
+def test_only_the_latest_nonces_are_remembered():
+    nonces = RecentNonces()
+    for number in range(NONCES + 1):
+        nonces.append(number.to_bytes(8))
+    assert [number.to_bytes(8) in nonces for number in (0, 1, NONCES)] == [False, True, True]

@@ -1,5 +1,6 @@
 """The services of the running node that the API reads and commands."""
 
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -79,7 +80,7 @@ class LightServices:
     eraser: "Eraser | None" = None
     occurrences: "OccurrenceStore | None" = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
-    started: float = 0.0  # Unix seconds
+    started: float = field(default_factory=time.time)  # Unix seconds
 
     @property
     def patterns(self) -> "Naming | None":

@@ -66,8 +66,8 @@ class Handover:
     async def finish(self, deadline: float) -> None:
         """Wait until a neighbour has everything, or until `deadline` on trio's clock. Log the rest."""
         since = self._replica.ledger.since  # A neighbour may have expired an older page already.
-        self._confirmed = {key for key in self._own_pages() if key.window >= since} - self._pages
         with suppress(StoreError), trio.move_on_at(deadline):
+            self._confirmed = {key for key in self._own_pages() if key.window >= since} - self._pages
             while self._pages or self._samples.waiting or self._must_check_again():
                 async with trio.open_nursery() as nursery:
                     for peer in self._samples.find_keepers()[:2]:

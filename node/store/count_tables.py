@@ -80,8 +80,7 @@ class StoredCounts(CountArchive):
         query = (
             f"SELECT sequence, hash FROM pages INDEXED BY page_versions WHERE {PAGE_KEY} AND hash > x''"
         )
-        found = self._select(query, (*key.origin, *key[1:]), lambda sequence, hashed: (sequence, hashed))
-        return found[0] if found else None
+        return self._read(lambda db: db.execute(query, (*key.origin, *key[1:])).fetchone())
 
     def keys_of(self, peer: str) -> list[PageKey]:
         def convert(incarnation: str, window: int, number: int) -> PageKey:

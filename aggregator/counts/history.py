@@ -243,7 +243,7 @@ class History:
         return Machines(shares, max(least, len(shares)))
 
     def count_machines(self, total: Total) -> Slowly[tuple[set[int], int]]:
-        """The ids and the number of `machines`. It is much faster, because it does not add up their shares."""
+        """Like `machines`, but it returns only the ids and their number. It is faster, because it adds no shares."""
         ids = set[int]()
         least = yield from self._visit_shares(total, None, ids.update)
         return ids, max(least, len(ids))

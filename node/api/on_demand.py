@@ -21,6 +21,7 @@ log = structlog.get_logger("control")
 BACKLOG = 512  # This many clients can wait while the server is loaded.
 PATIENCE = 2.0  # A refused client has this many seconds to send its request and read the answer.
 RESTART = "restart the node (service: systemctl restart error-aggregator)"
+EFFECT = "which affects commands, but not the delivery of errors"
 UPGRADED = "error-aggregator was upgraded or reinstalled after this node started"
 
 Serve = Callable[[socket.socket], Awaitable[None]]
@@ -59,9 +60,7 @@ async def serve_on_demand(
         if reason != logged:
             log.warning("cannot answer commands", reason=reason, remedy=RESTART)
             logged = reason
-        await _refuse_client(
-            listening, f"{reason}. It still delivers errors. To use commands, {RESTART}"
-        )
+        await _refuse_client(listening, f"{reason}, {EFFECT}. To fix it: {RESTART}")
     gc.freeze()  # Otherwise each full collection would look at the new modules.
     await serve(listening)
 

@@ -37,9 +37,8 @@ class Handover:
         self._store, self._clock = context.store, context.clock
         self._replica, self._sync, self._samples = replica, sync, samples
         self._pages: set[PageKey] = set()  # own ones that no neighbour has confirmed
-        # During a stop, these pages wait for their second check, and a neighbour may have said that it lacks them.
-        self._confirmed: set[PageKey] = set()
-        self._is_denied = False
+        self._to_recheck: set[PageKey] = set()  # These pages were confirmed before the stop began.
+        self._is_denied = False  # A neighbour has answered that it lacks some of those pages.
         self._is_counting = False
 
     def add_pages(self, keys: Iterable[PageKey]) -> None:
@@ -67,40 +66,50 @@ class Handover:
         """Wait until a neighbour has everything, or until `deadline` on trio's clock. Log the rest."""
         since = self._replica.ledger.since  # A neighbour may have expired an older page already.
         with suppress(StoreError), trio.move_on_at(deadline):
-            self._confirmed = {key for key in self._own_pages() if key.window >= since} - self._pages
+            self._to_recheck = {key for key in self._own_pages() if key.window >= since} - self._pages
             while self._pages or self._samples.waiting or self._must_check_again():
                 async with trio.open_nursery() as nursery:
                     for peer in self._samples.find_keepers()[:2]:
                         nursery.start_soon(self._confirm_pages, peer, nursery.cancel_scope)
                 await trio.sleep(LOOK)
             await self._pass_on_copies()
-        if self._must_check_again():
-            self._pages |= self._confirmed
+        if self._is_denied:
+            self._pages |= self._to_recheck
         if self._pages or self._samples.waiting:
             self._log_rest()
+            return
+        if self._to_recheck and not self._have_all_left():
+            log.warning(
+                "could not check that another machine still has this machine's errors",
+                reason="no other machine answers, and not all of them have stopped cleanly",
+                remedy="keep this disk, and start this node again while another machine is online",
+            )
             return
         done = sorted({key.origin.incarnation for key in self._own_pages()})
         with suppress(StoreError):  # the next start hands them over again
             await self._store.commit([put_value(NAME, done)])
 
     def _must_check_again(self) -> bool:
-        """If all other machines have stopped, too, the earlier confirmations stand."""
         online = self._samples.find_keepers() or self._replica.peers.here(self._clock.elapsed())
-        return bool(self._confirmed and (online or self._is_denied))
+        return bool(self._to_recheck and (online or self._is_denied))
+
+    def _have_all_left(self) -> bool:
+        """If all other machines have stopped cleanly, the earlier confirmations stand."""
+        return all(each.presence.leaving for each in self._replica.peers.seen.values())
 
     async def _confirm_pages(self, peer: str, others: trio.CancelScope | None = None) -> None:
         """Cancels the questions to the `others` if no page is left."""
         with suppress(OSError, BadAnswer, *UNREADABLE):
-            if self._confirmed:
+            if self._to_recheck:
                 equal = await self._sync.find_equal_windows(peer)
-                self._confirmed = {key for key in self._confirmed if key.window not in equal}
-            for theirs in await self._sync.fetch_pages(peer, sorted(self._pages | self._confirmed)):
+                self._to_recheck = {key for key in self._to_recheck if key.window not in equal}
+            for theirs in await self._sync.fetch_pages(peer, sorted(self._pages | self._to_recheck)):
                 ours = self._replica.ledger.page(theirs.key)
                 if ours is None or theirs.sequence >= ours.sequence:
                     self._pages.discard(theirs.key)
-                    self._confirmed.discard(theirs.key)
-            self._is_denied = bool(self._confirmed)
-        if others and not (self._pages or self._confirmed):
+                    self._to_recheck.discard(theirs.key)
+            self._is_denied = bool(self._to_recheck)
+        if others and not (self._pages or self._to_recheck):
             others.cancel()
 
     async def _pass_on_copies(self) -> None:

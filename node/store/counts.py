@@ -60,10 +60,11 @@ log = structlog.get_logger("counts")
 SESSION_SECONDS = 30 * DAY  # longer than any client keeps its spool
 PAGES_AT_ONCE = 16  # that are added up without a pause
 ROWS_AT_ONCE = 64  # of the history that are removed without a pause
-# With more than this in memory, the node saves before it takes further data from its neighbours.
+# With more pages or sums than this in memory, the node saves before it takes further data from its neighbours.
 UNSAVED_PAGES = 512
 UNSAVED_SUMS = 8_192
-# The pages of a busy fleet change the same sums again and again. This many sums can wait for the next regular save.
+# The pages of a busy fleet change the same sums again and again. So if too many pages have changed no more sums than
+# this, the node only drops those pages from memory, and the sums wait for the next regular save.
 FEW_SUMS = 2_048
 BYTES_AT_ONCE = 32 * 1024 * 1024  # of samples that are removed
 

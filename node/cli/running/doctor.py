@@ -95,10 +95,11 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
     """Why the node does not examine itself. It is no problem if none was started."""
     socket = str(cli.node.socket)
     if isinstance(error, Refused):
+        cause, _, remedy = str(error).partition(". To fix it: ")
         return problem(
             "node",
-            f"is running, but cannot run its checks: {error}",
-            f"{OTHER_VERSION}, or {SEE_LOG}",
+            f"is running, but cannot run its checks: {cause}",
+            remedy or f"{OTHER_VERSION}, or {SEE_LOG}",
             socket,
         )
     if isinstance(error, Forbidden):

@@ -1,10 +1,17 @@
 """A node that stops without a link waits for one if another member is probably online."""
 
-import trio
+import math
 
+import pytest
+import trio
+from structlog.testing import capture_logs
+
+from aggregator.cluster.messages import Presence
+from node.clock import SystemClock
 from node.cluster import attendance
 from tests.integration.meshes import Founders, node
 from tests.integration.network_fleet import PATIENCE, until
+from tests.unit.factories import seen
 
 
 async def test_node_whose_link_was_just_cut_links_again_before_it_stops(tmp_path, monkeypatch):
@@ -23,3 +30,18 @@ async def test_node_whose_link_was_just_cut_links_again_before_it_stops(tmp_path
         worker.samples.add_stored(["waits for a neighbour"])
         await worker.leave(trio.current_time() + PATIENCE)
         assert not worker.samples.waiting
+
+
+@pytest.mark.parametrize("has_said_goodbye", [True, False])
+async def test_last_node_warns_at_once_unless_the_holder_of_its_errors_has_stopped_cleanly(
+    tmp_path, has_said_goodbye
+):
+    async with node(Founders(), tmp_path / "alice") as alice:
+        await alice.counting.count(
+            [seen(1)], {}, []
+        )  # The handover is not told, as if a neighbour had confirmed it.
+        last = Presence(incarnation="b", at=1.0, version="1", leaving=has_said_goodbye)
+        alice.mesh.replica.peers.receive("bob", last, SystemClock().elapsed() - 60)
+        with capture_logs() as log, trio.fail_after(PATIENCE):
+            await alice.mesh.handover.finish(math.inf)
+    assert any("could not check" in each["event"] for each in log) != has_said_goodbye

@@ -68,6 +68,8 @@ def test_node_whose_package_has_changed_asks_for_a_restart_and_goes_on_deliverin
     for ask in (worker.control.status, worker.control.reload):
         with pytest.raises(Refused, match=r"after this node started.*restart the node"):
             ask()
+    worker.environment["PYTHONPATH"] = str(ROOT)
+    assert worker.run("doctor", "--offline", check=False).count("systemctl restart") == 1
     worker.report_now([error(1)])
     wait_for(lambda: full.counts() == {name(1): 1})
     assert worker.stop() == 0

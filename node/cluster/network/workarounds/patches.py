@@ -116,7 +116,10 @@ async def _read_and_note(session: SecureSession, n: int | None = None) -> bytes:
 async def _ping_if_silent(
     conn: INetConn, *, ping_timeout: float, **settings: Any
 ) -> ConnectionPingResult:
-    """Pings are half of what a node costs at rest. A peer that just sent something needs none."""
+    """Pings are half of what a node costs at rest. A peer that just sent something needs none.
+
+    With the usual timeout, that covers the three seconds between two batches of gossip.
+    """
     session: object = getattr(conn.muxed_conn, "secured_conn", None)
     heard_at = getattr(session, "heard_at", float("-inf"))
     if trio.current_time() - heard_at < ping_timeout * 3 / 4:

@@ -7,7 +7,6 @@ from typing import Any, cast
 
 import trio
 import trio.testing
-from libp2p.pubsub.pb import rpc_pb2
 
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.links import LEAVING_SECONDS, Links
@@ -36,7 +35,7 @@ class FakeStack:
     """Stack, swarm and pubsub in one. No peer ever gets into pubsub."""
 
     def __init__(self, *, comes_back: bool = False) -> None:
-        self.swarm = self.pubsub = self
+        self.swarm = self.pubsub = self.batching = self
         self.my_id = ALICE
         self.cuts: list[float] = []
         self._comes_back = comes_back
@@ -63,10 +62,9 @@ class FakeStack:
     async def ensure_peer_stream(self, _peer: object, timeout: float) -> bool:
         return False
 
-    def get_hello_packet(self) -> rpc_pb2.RPC:
-        return rpc_pb2.RPC()
+    def repeat_subscriptions(self) -> None: ...
 
-    async def message_all_peers(self, _message: bytes) -> None: ...
+    async def send_batches(self) -> None: ...
 
 
 def overlay_of(stack: FakeStack, settings: NetworkSettings) -> tuple[Overlay, Links]:

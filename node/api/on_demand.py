@@ -1,4 +1,4 @@
-"""Loads the control server when its first client connects. Most workers never get one, and save its memory.
+"""Loads the control server when its first client connects. Most workers have no client, and save that memory.
 
 The package may have been upgraded since the node started. New modules would not fit the loaded ones, so the node then
 tells each client to restart it, and goes on counting and delivering errors.

@@ -48,7 +48,7 @@ SPARE_BYTES = (
 )  # Above this, the memory is reserved for the first occurrences of errors.
 COMPRESSED_FROM = 2_048  # bytes
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
-# Of a core, after a first stretch of seconds. That leaves some of a tenth for writing.
+# Redaction may use 8 % of a core, after an initial burst of 0.3 seconds. With writing, that stays under a tenth.
 SHARE, STRETCH = 0.08, 0.3
 QUIET = 1.0  # seconds between two slices while counting is behind
 LAST_SECONDS = 1.0  # of work when the node stops

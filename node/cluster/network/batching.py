@@ -26,7 +26,7 @@ BATCH_BYTES = 16 * 1024
 
 @dataclass
 class _Batch:
-    """`messages`: by author and sequence number."""
+    """The keys of `messages` are the author and the sequence number of each message."""
 
     due: float
     messages: dict[tuple[bytes, bytes], rpc_pb2.Message] = field(

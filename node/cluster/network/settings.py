@@ -53,7 +53,7 @@ class NetworkSettings:
     # How often a silent connection is tested, and how long the answer may take. The event loop must not stall so long.
     ping_every: float = 5.0
     ping_deadline: float = 4.0
-    # It returns how long a message with this data may wait for a batch.
+    # This function returns how long a message with this data may wait for a batch.
     read_delay: Callable[[bytes], float] = lambda _: 0.0
 
 

@@ -14,6 +14,7 @@ from tests.fleet.machines import unpack_release
 
 # By release, the latest first: the names that no short wrapper can serve. The changelog names them. Never add one.
 LOST = {
+    "91f20e29": set(),
     "f9955710": set(),
     "849eca69": set(),
     "0fd6d517": set(),

@@ -64,9 +64,10 @@ def make_parser() -> Verb:
 
 def add_queries(verbs: Verbs) -> None:
     verbs.title("See your errors")
-    verbs.add_query(
+    verb = verbs.add_query(
         "status", "fleet.status.status", "show whether everything works, and how many errors there are"
     )
+    verb.flag("--verbose", "also show the main settings")
     verb = verbs.add_query(
         "errors", "errors.listing.errors", "list and search errors, most severe first"
     )

@@ -32,13 +32,13 @@ SEE_DOCTOR = "For details: aggregator doctor"
 TAKE_OVER = "To take over, a machine needs a token and `aggregator enable` (or `resume`)."
 
 
-def status(cli: Cli) -> Answer:
+def status(cli: Cli, verbose: bool = False) -> Answer:
     found = cli.node.status()
-    return Answer(found, lambda _: status_text(found, str(cli.loaded.config.bundle.lookback)))
+    return Answer(found, lambda _: status_text(found, str(cli.loaded.config.bundle.lookback), verbose))
 
 
-def status_text(status: Status, lookback: str) -> str:
-    """First whether it works, how many errors there are, and what is wrong. Then the settings."""
+def status_text(status: Status, lookback: str, verbose: bool = False) -> str:
+    """Say whether the node works, what is wrong, and how many errors there are. `verbose` adds the settings."""
     problems = problems_in(status)
     if status.storage:
         head = paint("This machine is not counting errors.", "1;31")
@@ -46,36 +46,33 @@ def status_text(status: Status, lookback: str) -> str:
         head = paint("Working, but something needs your attention.", "1;33")
     else:
         head = paint("Working.", "1;32")
+    lines = [head, *map(problem_text, problems), *([SEE_DOCTOR] if status.filing.trouble else [])]
     if status.deliveries:
-        facts = wrap_fields(light_fields(status, status.deliveries, lookback))
-        return "\n".join([head, *map(problem_text, problems), "", facts])
+        blocks = [light_fields(status, status.deliveries, lookback)]
+    else:
+        blocks = [_full_fields(status, lookback)]
+    if verbose:
+        blocks.append(_settings_fields(status))
+    return "\n\n".join(["\n".join(lines), *map(wrap_fields, blocks)])
+
+
+def _full_fields(status: Status, lookback: str) -> list[tuple[str, object]]:
     due = f", {status.filing.pending:,} without an issue yet" if status.filing.pending else ""
     listed = status.listed or Listed(status.errors, 0)
-    issues = issues_text(status)
-    if len(status.leader) == 1 and "; none for " not in issues:  # the settings name the repository
-        issues = issues.removesuffix(f" for {status.repository.lower()}")
-    parts = [
-        "\n".join(
-            [head, *map(problem_text, problems), *([SEE_DOCTOR] if status.filing.trouble else [])]
-        ),
-        wrap_fields(
-            [
-                ("Errors", f"{listed.errors:,} in the last {lookback}{due}{muted_text(listed)}"),
-                ("Issues", issues),
-                ("Machines", machines_text(status)),
-                *([("", light_text(light))] if (light := status.light_machines).machines else []),
-            ]
-        ),
-        wrap_fields(
-            [
-                *setup_fields(status),
-                ("Max log lines", status.max_log_lines),
-                ("Issue labels", status.issue_labels),
-                ("Configuration", " or ".join(status.config_files)),
-            ]
-        ),
+    return [
+        ("Errors", f"{listed.errors:,} in the last {lookback}{due}{muted_text(listed)}"),
+        ("Issues", issues_text(status)),
+        ("Machines", machines_text(status)),
+        *([("", light_text(light))] if (light := status.light_machines).machines else []),
     ]
-    return "\n\n".join(parts)
+
+
+def _settings_fields(status: Status) -> list[tuple[str, object]]:
+    lines = ("Max log lines", status.max_log_lines)
+    files = ("Configuration", " or ".join(status.config_files))
+    if status.deliveries:  # A light node creates no issues.
+        return [lines, files]
+    return [*setup_fields(status), lines, ("Issue labels", status.issue_labels), files]
 
 
 def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[tuple[str, object]]:
@@ -88,7 +85,7 @@ def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[t
     lost = f"{plural(found.lost, 'occurrence')}, too old to be delivered"
     silent = found.full_nodes - found.reachable
     return [
-        ("Role", "light node; issues are up to the full nodes"),
+        ("Role", "light node; the full nodes create the issues"),
         ("Errors", f"{errors:,} on this machine in the last {lookback}"),
         (
             "Delivered",
@@ -102,8 +99,6 @@ def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[t
             "Full nodes",
             f"{found.full_nodes:,} known" + (f", {silent:,} not answering" if silent else ""),
         ),
-        ("Max log lines", status.max_log_lines),
-        ("Configuration", " or ".join(status.config_files)),
     ]
 
 

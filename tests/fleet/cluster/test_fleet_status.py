@@ -53,7 +53,7 @@ def problems(machine, offline=True):
 @pytest.mark.long
 def test_joined_machine_is_healthy_until_the_token_holder_stops(pair):
     a, b = pair
-    text = " ".join(status_text(b.control.status(), "24h").split())
+    text = " ".join(status_text(b.control.status(), "24h", verbose=True).split())
     for part in ("Working. ", "Issues on; created by", "Enabled yes, on", "Configured yes, on"):
         assert part in text
     assert not problems(b, offline=False)

@@ -105,7 +105,8 @@ async def test_reading_commands_print_tables_without_colour_in_a_pipe(tmp_path: 
 
 async def test_status_has_the_documented_fields(tmp_path: Path):
     async with node(tmp_path) as (home, _):
-        text = (await home.run("status")).out
+        brief = (await home.run("status")).out
+        text = (await home.run("status", "--verbose")).out
         plain = (await home.run("status", "--json")).json
     for field in (
         "Enabled",
@@ -116,6 +117,8 @@ async def test_status_has_the_documented_fields(tmp_path: Path):
         "Max log lines",
     ):
         assert f"{field}  " in text
+        assert field not in brief
+    assert text.startswith(brief)
     assert "Issue labels" in text
     assert text.startswith("Working")
     assert "4 in the last 24h, 1 without an issue yet" in text

@@ -31,7 +31,7 @@ async def test_status_fits_80_columns_and_says_each_thing_once(tmp_path, monkeyp
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setenv("NO_COLOR", "1")
-    text = status_text(status, "24h")
+    text = status_text(status, "24h", verbose=True)
     assert max(map(len, text.splitlines())) <= 80
     for part in ("panic --end", "To fix it", Reason.BAD_CREDENTIALS.value, "2 others online, 1 offline"):
         assert " ".join(text.split()).count(part) == 1, text

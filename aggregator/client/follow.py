@@ -153,11 +153,11 @@ def _explain_losses() -> None:
             sys.stderr.write(f"aggregator follow: {fate} errors: {counts[fate]}\n")
 
 
-def _parse(arguments: Sequence[str]) -> argparse.Namespace:
+def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         "aggregator follow",
         description="Report each stack trace and each line of level error in standard input or the journal.",
-        epilog="example: tail -n 0 -F worker.log | aggregator follow --service worker",
+        epilog="Example: `tail -n 0 -F worker.log | aggregator follow --service worker`",
         allow_abbrev=False,
     )
     add = parser.add_argument
@@ -168,23 +168,28 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
         default=[],
         help="read this systemd unit's journal; may be repeated",
     )
-    add("--user", action="store_true", help="the units belong to your user")
+    add("--user", action="store_true", help="the units belong to your account, not to the system")
     add(
         "--kernel",
         action="store_true",
-        help="read the kernel's lines about killed processes, GPUs and disks",
+        help="read the kernel's messages about killed processes, GPUs and disks",
     )
     add(
         "--match",
         metavar="TEXT",
         action="append",
         default=[],
-        help="plain text that also marks an error line; may be repeated",
+        help="also report the lines that contain this text; may be repeated",
     )
     add("--dry-run", action="store_true", help="only print the errors with their counts; needs no node")
     add("--service", metavar="NAME", help="the name of the program (default: the unit, or `log`)")
     add("--release", help="the version of the program")
     add("--environment", metavar="NAME", help="where the program runs, such as production")
+    return parser
+
+
+def _parse(arguments: Sequence[str]) -> argparse.Namespace:
+    parser = make_parser()
     options = parser.parse_args(arguments)
     options.service = options.service or read_variable("AGGREGATOR_SERVICE")
     options.is_journal = bool(options.unit or options.kernel)

@@ -14,13 +14,13 @@ from aggregator import __version__, limits
 from aggregator.upgrade.names import serve_old_names
 from node.ci.cli.verbs import add_ci
 from node.cli.encoding import escape_output
+from node.cli.errors.options import add_errors
 from node.cli.help import EVERYDAY
 from node.cli.parser import ERROR, USAGE, Verb, Verbs
 from node.cli.parser import readable as readable
 from node.pulls.cli.verbs import add_pulls
 from node.upgrade.commands import current_arguments, explain_retired
 
-STATES = ("new", "due", "waiting", "filed", "muted", "refused", "active", "resolved")
 JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
 
 
@@ -68,33 +68,10 @@ def add_queries(verbs: Verbs) -> None:
         "status", "fleet.status.status", "show whether everything works, and how many errors there are"
     )
     verb.flag("--verbose", "also show the main settings")
-    verb = verbs.add_query(
-        "errors", "errors.listing.errors", "list and search errors, most severe first"
-    )
-    verb.text(
-        "words",
-        "words, an id or a pasted message, and filters such as environment:production",
-        metavar="WORD",
-        nargs="*",
-        default=[],
-    )
-    verb.text(
-        "--since",
-        "how far to look back, such as 7d, yesterday or 2026-12-26 (default: 24h; with a WORD: 30d)",
-        metavar="TIME",
-    )
-    verb.text("--release", "only errors in this release")
-    verb.text("--machine", "only errors on this machine")
-    verb.choice("--state", "only errors in this state", STATES)
-    verb.text("--service", "only errors from this service")
-    verb.text("--environment", "only errors in this environment, such as production", metavar="NAME")
-    verb.choice("--severity", "only errors of this severity", limits.SEVERITIES)
-    verb.number("--limit", "show at most N errors")
-    verb.number("--page", "show this page of the list")
-    verb.choice("--sort", "the order of the list", ("new", "count", "last", "trend"))
+    add_errors(verbs)
     verb = verbs.add(
         "show",
-        "errors.listing.show",
+        "errors.detail.show",
         "show one error: where it occurs, when it began, and its stack trace",
     )
     verb.flag("--markdown", "print Markdown, for a chat or a coding agent")

@@ -14,7 +14,8 @@ from aggregator.text import clock_time
 from node.api.schemas.code import CodeFacts, CommitRow
 from node.api.schemas.errors import Detail, ErrorPage, ErrorRow, IssueRef
 from node.api.schemas.releases import ReleaseList
-from node.cli.errors.listing import detail_text, errors_table
+from node.cli.errors.detail import detail_text
+from node.cli.errors.listing import errors_table
 from node.web import pages
 from node.web.render import _templates, render
 from node.web.times import sample_time, split_times

@@ -17,7 +17,8 @@ from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter, ErrorRow
 from node.api.words.answers import reason_text, state_text
 from node.api.words.markdown import error_markdown
-from node.cli.errors.listing import detail_text, errors_table
+from node.cli.errors.detail import detail_text
+from node.cli.errors.listing import errors_table
 from node.cli.errors.preview import explain, explained_text
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine
 from tests.unit.desk import expire

@@ -9,7 +9,7 @@ from node.api.releases.warnings import IN_OUTAGE, YOUNG
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest
 from node.api.words.markdown import error_markdown
-from node.cli.errors.listing import detail_text
+from node.cli.errors.detail import detail_text
 from node.cli.errors.preview import explain_detail
 from tests.integration.counted import DAY, HOUR
 from tests.integration.deploys import Deploys

@@ -16,7 +16,8 @@ from node.api.errors.search import BadFilterError
 from node.api.queries import Queries
 from node.api.schemas.errors import ErrorFilter
 from node.api.words.markdown import error_markdown
-from node.cli.errors.listing import detail_text, page_text, search_text, sparkline
+from node.cli.errors.detail import detail_text
+from node.cli.errors.listing import page_text, search_text, sparkline
 from tests.integration.search_world import World
 from tests.integration.view import NOW, RECORD, WINDOW, some_view
 from tests.unit.factories import ALICE, BOB, name, tally

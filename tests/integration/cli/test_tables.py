@@ -16,7 +16,8 @@ from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.words.answers import problems_in
 from node.cli import tables
 from node.cli.command import format_json
-from node.cli.errors.listing import detail_text, errors_table
+from node.cli.errors.detail import detail_text
+from node.cli.errors.listing import errors_table
 from node.cli.settings.config import set_setting, show_settings
 from tests.integration.command_line import CommandLine
 from tests.integration.view import NOW, WINDOW, some_view

@@ -11,7 +11,8 @@ from aggregator.records.sentry import read_event
 from aggregator.steps import finish
 from node.api.queries import Queries
 from node.api.words.markdown import error_markdown
-from node.cli.errors.listing import detail_text, errors_table
+from node.cli.errors.detail import detail_text
+from node.cli.errors.listing import errors_table
 from node.config.live import LiveSettings
 from node.config.load import load
 from tests.integration.counted import DAY, HOUR, Counted

@@ -1,0 +1,180 @@
+"""The verb `show`, which prints one error."""
+
+import textwrap
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from aggregator.counts.affected import users
+from aggregator.text import plural
+from node.api.schemas.errors import (
+    Detail,
+    ErrorRow,
+    Lifetime,
+    Series,
+)
+from node.api.schemas.patterns import PatternRow
+from node.api.words.answers import (
+    NAME,
+    ago,
+    change_text,
+    count_text,
+    literal,
+    mute_text,
+    reason_text,
+    safe,
+    share_texts,
+    threshold_text,
+)
+from node.api.words.code import code_facts
+from node.api.words.lifetime import QUIET, list_quiet_facts, name_month
+from node.api.words.patterns import pattern_facts
+from node.api.words.rules import rule_facts
+from node.cli.command import Answer, Cli
+from node.cli.errors.listing import LINE, errors_table, sparkline
+from node.cli.errors.occurrences import detail_parts
+from node.cli.tables import BOLD, fields, paint, table, wrap_fields
+
+MEMBERS = 10  # of a pattern that `show` prints
+LOG_LINES = 10  # that `show` prints
+
+
+def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]:
+    """A chart, and below it the counts that are not zero."""
+    if not any(series.counts):
+        return []
+    start = datetime.fromisoformat(series.start)
+    cells = [
+        f"{start + timedelta(seconds=number * series.step):{form}}".ljust(7) + f"{count:<8,}"
+        for number, count in enumerate(series.counts)
+        if count
+    ]
+    lines = [("", " ".join(cells[first : first + 4]).rstrip()) for first in range(0, len(cells), 4)]
+    return [(label, f"{sparkline(series.counts, len(series.counts))}  until now, in UTC"), *lines]
+
+
+def _month_lines(lifetime: Lifetime | None) -> list[tuple[str, str]]:
+    """A chart by month, and below it the counts that are not zero."""
+    if not lifetime or not lifetime.total:
+        return []
+    counts = [each.count for each in lifetime.months]
+    cells = [f"{name_month(each)} {each.count:<11,}" for each in lifetime.months if each.count]
+    lines = [("", " ".join(cells[first : first + 3]).rstrip()) for first in range(0, len(cells), 3)]
+    return [
+        ("By month", f"{sparkline(counts, len(counts))}  since {name_month(lifetime.months[0])}"),
+        *lines,
+    ]
+
+
+def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
+    from node.api.words.markdown import (
+        error_markdown,  # slow to import, and the other commands do without
+    )
+
+    return Answer(cli.node.show(name, brief=cli.for_people), error_markdown if markdown else detail_text)
+
+
+def detail_text(detail: Detail) -> str:
+    import msgspec
+
+    from aggregator.issues.text.advice import advise
+    from aggregator.records.record import ErrorRecord
+    from aggregator.records.traceback_text import list_context, trace
+
+    if detail.errors and detail.errors[0].outage == detail.group:
+        parts = [outage_text(detail.errors, detail.title), errors_table(detail.errors)]
+    elif not detail.errors and detail.lifetime:
+        facts = wrap_fields(pattern_facts(detail.pattern)) if detail.pattern else []
+        facts = [("Error", detail.group), *facts, *list_quiet_facts(detail.lifetime)]
+        parts = [fields(facts), textwrap.fill(QUIET, LINE)]
+    elif detail.pattern:
+        parts = pattern_texts(detail.pattern, detail.errors, detail.lifetime)
+    else:
+        parts = [error_text(row) for row in detail.errors]
+    links = [
+        *wrap_fields(code_facts(detail.code)),
+        *share_texts(detail.shares),
+        *series_lines("By hour", detail.hours, "%H:%M"),
+        *series_lines("By day", detail.days, "%d %b"),
+        *_month_lines(detail.lifetime),
+        ("Merged with", [] if detail.pattern else detail.joined),
+        ("Similar", detail.related),
+        ("Muted", mute_text(detail.mute)),
+        *wrap_fields(rule_facts(detail.rules)),
+        ("Samples", detail.erased and f"erased {ago(detail.erased)}"),
+    ]
+    if any(value for _, value in links):
+        parts.append(fields((name, value) for name, value in links if value))
+    parts += detail_parts(detail)
+    if detail.records:  # --json shows all of them
+        record = msgspec.convert(detail.records[0], ErrorRecord)
+        lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
+        parts.append("\n".join(map(safe, lines)))
+        if advice := advise(record):
+            parts.append(textwrap.fill(advice, LINE, break_on_hyphens=False))
+        if record.logs:
+            logs = map(safe, record.logs[-LOG_LINES:])
+            parts.append("\n".join([paint("Log", BOLD), *logs]))
+        # as literals, because a process id is not a count
+        context = list_context(record)
+        parts.append(fields((key, literal(value)) for key, value in context.items() if key != "env"))
+    return "\n\n".join(parts)
+
+
+def pattern_texts(
+    pattern: PatternRow, rows: list[ErrorRow], lifetime: Lifetime | None = None
+) -> list[str]:
+    """The pattern as one error, and its most frequent members."""
+    from node.api.words.markdown import heading_row
+
+    facts = wrap_fields(pattern_facts(pattern))
+    if not rows:
+        return [fields([("Error", pattern.name), *facts, ("Times", 0)])]
+    parts = [error_text(heading_row(rows, pattern, lifetime=lifetime), facts)]
+    members = [row for row in rows if row.signature != pattern.name]
+    members.sort(key=lambda row: (-row.total, row.title))
+    if cells := [
+        (row.signature[:NAME], count_text(row.total, row.at_least), row.title)
+        for row in members[:MEMBERS]
+    ]:
+        more = f"\nand {len(members) - MEMBERS:,} more; --json lists all" if members[MEMBERS:] else ""
+        parts.append(table(("MERGED", "TIMES", "TITLE"), cells, "") + more)
+    return parts
+
+
+def outage_text(rows: Sequence[ErrorRow], title: str = "") -> str:
+    first, last = min(row.first_seen for row in rows), max(row.last_seen for row in rows)
+    return fields(
+        [
+            ("Outage", f"{rows[0].outage}: {plural(len(rows), 'error')} with one cause"),
+            *([("Title", title)] if title else []),
+            ("Seen", f"first {ago(first)}, last {ago(last)}"),
+            *([("Trend", "regression")] if rows[0].regression else []),
+            *wrap_fields([("State", reason_text(rows[0]))]),
+            ("Issue", [issue.url for issue in rows[0].issues]),
+            *([("Assignee", rows[0].assignees)] if rows[0].assignees else []),
+        ]
+    )
+
+
+def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
+    least = "at least " if row.at_least else ""
+    return fields(
+        [
+            ("Error", row.signature),
+            ("Title", row.title),
+            *more,
+            ("Severity", row.severity),
+            (
+                "Times",
+                f"{least}{row.count:,} recently, {least}{row.total:,} in total{threshold_text(row)}",
+            ),
+            ("Seen", f"first {ago(row.first_seen)}, last {ago(row.last_seen)}"),
+            *([("Trend", change_text(row))] if change_text(row) else []),
+            *([("First release", row.first_release)] if row.first_release else []),
+            *([("Affected", users(row.affected))] if row.affected else []),
+            *([("Outage", row.outage)] if row.outage else []),
+            *wrap_fields([("State", reason_text(row))]),
+            *([("Issue", [issue.url for issue in row.issues])] if row.threshold else []),
+            *([("Assignee", row.assignees)] if row.assignees else []),
+        ]
+    )

@@ -58,14 +58,14 @@ EventKind = Literal[
 
 
 class Node(Struct, frozen=True):
-    """This node and its state."""
+    """The node itself and its state directory."""
 
     directory: Annotated[
         Text,
-        "Where the node keeps its key and database. Empty: /var/lib/error-aggregator for root and for the service, "
-        "else $XDG_STATE_HOME/error-aggregator.",
+        "Directory in which the node stores its keys and its database. If empty, root and the systemd service use "
+        "/var/lib/error-aggregator, and other accounts use $XDG_STATE_HOME/error-aggregator.",
     ] = ""
-    service_default: Annotated[Text, "The service of errors that name none."] = ""
+    service_default: Annotated[Text, "Service name for errors that are reported without a service."] = ""
 
 
 class Ingest(Struct, frozen=True):
@@ -73,54 +73,65 @@ class Ingest(Struct, frozen=True):
 
     socket: Annotated[
         Text,
-        "The stream socket. Empty: $AGGREGATOR_SOCKET, else "
-        "$XDG_RUNTIME_DIR/error-aggregator/ingest.sock. The service uses /run/error-aggregator/ingest.sock. "
-        "Without $XDG_RUNTIME_DIR, a user's own node uses $XDG_STATE_HOME/error-aggregator/run/ingest.sock.",
+        "Path of the stream socket. If empty, the node uses $AGGREGATOR_SOCKET, or else "
+        "$XDG_RUNTIME_DIR/error-aggregator/ingest.sock. The systemd service uses /run/error-aggregator/ingest.sock. "
+        "Without $XDG_RUNTIME_DIR, an account's own node uses $XDG_STATE_HOME/error-aggregator/run/ingest.sock.",
     ] = ""
-    datagram_socket: Annotated[Text, "The datagram socket. Empty: datagram.sock beside `socket`."] = ""
+    datagram_socket: Annotated[
+        Text,
+        "Path of the datagram socket. If empty, it is datagram.sock in the directory of `ingest.socket`.",
+    ] = ""
     socket_mode: Annotated[
         str,
         Meta(pattern=r"^0?[0-7]{3}\Z"),
-        'Mode of the sockets, such as "0660". Under systemd, set SocketMode= in the socket units.',
+        'File mode of the sockets, such as "0660". Under systemd, set SocketMode= in the socket units instead.',
     ] = "0660"
     group: Annotated[
         Text,
-        "Group that owns the sockets. Empty: the node's group. Under systemd, set SocketGroup= in the socket units.",
+        "Unix group that owns the sockets. If empty, it is the node's group. Under systemd, set SocketGroup= in the "
+        "socket units instead.",
     ] = ""
     spool: Annotated[
         tuple[Text, ...],
-        "Directories where programs store errors while no node is running. Empty: $AGGREGATOR_SPOOL, else "
-        "/var/spool/error-aggregator and $XDG_STATE_HOME/error-aggregator/spool.",
+        "Directories in which programs store errors while no node is running. If empty, the node reads "
+        "$AGGREGATOR_SPOOL, or else /var/spool/error-aggregator and $XDG_STATE_HOME/error-aggregator/spool.",
     ] = ()
     spool_interval: Annotated[Duration, "For tests: interval between spool scans."] = Duration("5s")
 
 
 class Control(Struct, frozen=True):
-    """The control socket, which the CLI uses."""
+    """The control socket, through which commands talk to the node."""
 
-    socket: Annotated[Text, "Its path. Empty: control.sock beside `ingest.socket`."] = ""
+    socket: Annotated[
+        Text,
+        "Path of the control socket. If empty, it is control.sock in the directory of `ingest.socket`.",
+    ] = ""
     metrics: Annotated[
         LoopbackPort,
-        'Loopback address that also serves /metrics, such as "127.0.0.1:9464". Empty: none.',
+        'Loopback address on which the node also serves /metrics for Prometheus, such as "127.0.0.1:9464". If '
+        "empty, no port is opened.",
     ] = ""
 
 
 class Sentry(Struct, frozen=True):
-    """The port for programs with a Sentry SDK."""
+    """The port that receives errors from Sentry and OpenTelemetry SDKs."""
 
     listen: Annotated[
         LoopbackPort,
-        f'Loopback address, such as "{SENTRY_ADDRESS}". Empty: none. `aggregator enable --sentry` sets it.',
+        f'Loopback address to listen on, such as "{SENTRY_ADDRESS}". If empty, the port is closed. `aggregator '
+        "enable --sentry` sets it.",
     ] = ""
     remote_listen: Annotated[
         AnyPort,
-        'A second address, for containers or a reverse proxy, such as "172.17.0.1:9465" or "0.0.0.0:9466". It has no '
-        "TLS, and anybody who has the key can cause issues. Empty: none.",
+        'A second address to listen on, for containers or a reverse proxy, such as "172.17.0.1:9465" or '
+        '"0.0.0.0:9466". It has no TLS, and anybody who knows the key in the DSN can cause issues. If empty, there '
+        "is no second address.",
     ] = ""
     key_hash: Annotated[
         KeyHash,
-        "SHA-256 of a key that the node accepts beside its own, as 64 hex digits. So one DSN serves all machines of an "
-        "image. `aggregator enable --sentry` sets it if it is empty.",
+        "SHA-256 hash, as 64 hex digits, of a DSN key that the node accepts in addition to its own key. It lets all "
+        "machines that are built from one image use the same DSN. `aggregator enable --sentry` sets it if it is "
+        "empty.",
     ] = ""
 
 
@@ -128,7 +139,8 @@ class Bundle(Struct, frozen=True):
     """When an error gets an issue."""
 
     interval: Annotated[
-        Interval, "Interval between runs that create and update issues. 15m: at :00, :15, :30 and :45."
+        Interval,
+        'How often issues are created and updated. With "15m", that happens at :00, :15, :30 and :45.',
     ] = Interval("15m")
     window: Annotated[Duration, "For tests: length of a window on a node without a fleet."] = Duration(
         "15m"
@@ -137,28 +149,42 @@ class Bundle(Struct, frozen=True):
         Threshold, "An error gets an issue after this many occurrences within `lookback`."
     ] = 3
     lookback: Annotated[
-        Lookback, "How long an occurrence counts towards the threshold. At most a week."
+        Lookback, "How long an occurrence counts towards the threshold. The maximum is one week."
     ] = Lookback("24h")
     thresholds: Annotated[
         Mapping[Severity, Threshold],
         f"Thresholds for individual severities ({', '.join(limits.SEVERITIES)}).",
     ] = field(default_factory=lambda: {"critical": 1})
-    services: Annotated[Mapping[Text, Threshold], "Thresholds for individual services."] = {}
+    services: Annotated[
+        Mapping[Text, Threshold], "Thresholds for individual services, such as { web = 25 }."
+    ] = {}
 
 
 class Filing(Struct, frozen=True):
     """Issues on GitHub."""
 
-    issues: Annotated[bool, "Create issues."] = False
-    paused: Annotated[bool, "Pause all writes to GitHub. All other settings keep their values."] = False
+    issues: Annotated[
+        bool, "Create GitHub issues from this machine. `aggregator enable --github-repo` sets it."
+    ] = False
+    paused: Annotated[
+        bool,
+        "Stop this machine from writing to GitHub. `aggregator pause` sets it, and `aggregator resume` clears it.",
+    ] = False
     public_repositories: Annotated[
         tuple[Repository, ...],
-        "Public repositories that may get issues. Any other public repository gets none.",
+        "Public repositories in which issues may be created. The node creates no issues in other public "
+        "repositories.",
     ] = ()
-    labels: Annotated[tuple[Text, ...], "Labels for a new issue, in addition to `error-aggregator`."] = (
-        FILING.labels
-    )
-    title: Annotated[Text, "Title of a new issue."] = FILING.title
+    labels: Annotated[
+        tuple[Text, ...],
+        "Labels for a new issue, in addition to `error-aggregator`. A label may contain {severity}, {environment} "
+        "or {priority}.",
+    ] = FILING.labels
+    title: Annotated[
+        Text,
+        "Template for the title of a new issue. It may contain {type}, {message}, {function}, {service} and "
+        "{severity}.",
+    ] = FILING.title
     stack_trace: Annotated[bool, "Include stack traces in issues."] = FILING.stack_trace
     code_owners: Annotated[
         bool,
@@ -167,12 +193,14 @@ class Filing(Struct, frozen=True):
     closing_grace: Annotated[
         Pause, "How long a newly closed issue stays closed even if its error occurs again."
     ] = Pause(FILING.closing_grace)
-    flap_limit: Annotated[Threshold, "How often an issue is reopened before a person has to decide."] = (
-        FILING.flap_limit
-    )
+    flap_limit: Annotated[
+        Threshold,
+        "How many times the fleet reopens an issue. After that, the issue stays closed until a person decides.",
+    ] = FILING.flap_limit
     close_after: Annotated[
         QuietDays,
-        "How long an error must be quiet before its issue announces that it will close in seven days. 0: never.",
+        "If an error has not occurred for this long, its issue announces that it will be closed in seven days. 0 "
+        "turns automatic closing off.",
     ] = QuietDays(FILING.close_after)
     issues_per_hour: Annotated[
         Number, "Maximum new issues per hour in each repository, for the whole fleet."
@@ -198,8 +226,8 @@ class Filing(Struct, frozen=True):
     ] = Duration(FILING.update_interval)
     variables: Annotated[
         bool,
-        "Also give local variables, extra data, custom contexts, span attributes and log fields to GitHub, "
-        "coding agents and MCP. They may hold personal data.",
+        "Also send local variables, extra data, custom contexts, span attributes and log fields to GitHub, coding "
+        "agents and MCP clients. These values may contain personal data.",
     ] = FILING.variables
 
     @property
@@ -208,23 +236,29 @@ class Filing(Struct, frozen=True):
 
 
 class Github(Struct, frozen=True):
-    """The GitHub API, and which repository gets which errors. Tokens are never kept in this file."""
+    """The GitHub API, and which repository gets which errors. Tokens are never stored in the settings."""
 
     api_url: Annotated[
         str, Meta(pattern=r"^https?://[!-?A-~]+\Z"), "URL of the GitHub API, without credentials."
     ] = "https://api.github.com"
     repository: Annotated[
         RepositoryOrNone,
-        '"owner/repository" for all services without a route. Empty: they get no issues.',
+        'Repository ("owner/name") for the issues of all services that are not in `routes`. If empty, these '
+        "services get no issues.",
     ] = ""
-    routes: Annotated[Mapping[Text, Repository], '"owner/repository" for individual services.'] = {}
+    routes: Annotated[
+        Mapping[Text, Repository],
+        'Repositories for individual services, such as { checkout = "acme/shop" }.',
+    ] = {}
     app_id: Annotated[
-        Number, "ID of a GitHub App that creates the issues, instead of a token. 0: none."
+        Number,
+        "ID of a GitHub App with which the node authenticates instead of a token. 0 means that there is no app.",
     ] = 0
     installation_id: Annotated[Number, "Installation ID of the GitHub App."] = 0
     app_key_file: Annotated[
         Text,
-        "File with the GitHub App's private key, mode 0600. Empty: the systemd credential github-app-key.",
+        "File that contains the GitHub App's private key. It must have mode 0600. If empty, the node reads the "
+        "systemd credential github-app-key.",
     ] = ""
     write_interval: Annotated[Pause, "For tests: minimum time between writes to GitHub."] = Pause("1s")
 
@@ -244,15 +278,18 @@ class Pulls(Struct, frozen=True):
     """Pull requests that fix errors."""
 
     repositories: Annotated[
-        tuple[Repository, ...], "Repositories that may get pull requests. All others get none."
+        tuple[Repository, ...],
+        "Repositories in which the node may open pull requests. If empty, it opens no pull requests.",
     ] = ()
     check: Annotated[
         tuple[Text, ...],
-        'Program and arguments that must succeed with every fix, such as ["make", "test"]. It runs in a sandbox.',
+        'Command that must succeed before a fix is proposed, as a list such as ["make", "test"]. It runs in a '
+        "sandbox.",
     ] = ()
     checks: Annotated[
         Mapping[Repository, Text],
-        'A shell command instead of `check` for individual repositories, such as "npm ci && npm test".',
+        'Shell commands that replace `check` in individual repositories, such as { "acme/shop" = "npm ci && npm '
+        'test" }.',
     ] = {}
     network: Annotated[
         bool, "Let checks use the network. If false, fixes that install packages are not proposed."
@@ -267,51 +304,70 @@ class Pulls(Struct, frozen=True):
     ] = ()
     optional_jobs: Annotated[
         tuple[Text, ...],
-        'CI jobs that a fix may skip in part or allow to fail, such as "coverage" or "nightly.yml:*".',
+        'CI jobs that a fix may partly skip or allow to fail, such as "coverage" or "nightly.yml:*".',
     ] = ()
     model: Annotated[
-        ModelName, 'Model of the coding agent, such as "anthropic/claude-sonnet-5-5". Empty: no agent.'
+        ModelName,
+        'Language model of the coding agent, such as "anthropic/claude-sonnet-5-5". If empty, the agent is off.',
     ] = ""
     model_url: Annotated[
         str,
         Meta(pattern=r"^(https?://[!-?A-~]+)?\Z"),
-        'URL of a server for `model`, without credentials, such as "http://localhost:8000/v1" for `openai/NAME`.',
+        'URL of the server that runs `model`, without credentials, such as "http://localhost:8000/v1" for a model '
+        "named `openai/NAME`.",
     ] = ""
     fallback_model: Annotated[ModelName, "Model that takes over if `model` fails."] = ""
-    cost_per_attempt: Annotated[Dollars, "US dollars after which an attempt of `model` stops."] = 1.0
-    cost_per_day: Annotated[Dollars, "US dollars for all attempts of the fleet in 24 hours."] = 10.0
+    cost_per_attempt: Annotated[
+        Dollars, "Cost in US dollars at which the coding agent stops one attempt to fix an error."
+    ] = 1.0
+    cost_per_day: Annotated[
+        Dollars, "Maximum cost in US dollars of all attempts in 24 hours, for the whole fleet."
+    ] = 10.0
     min_confidence: Annotated[
-        float, Meta(ge=0, le=1), "Confidence in the cause of an error, from 0 to 1, that an agent needs."
+        float,
+        Meta(ge=0, le=1),
+        "The coding agent tries to fix an error only if its cause was classified with at least this confidence, "
+        "from 0 to 1.",
     ] = 0.0
     engine: Annotated[
         tuple[Text, ...],
-        "Program and arguments instead of `model`, for errors that no fixer can repair.",
+        "Your own coding agent, as a list of a program and its arguments. It runs instead of `model`, for errors "
+        "that no built-in fixer can repair.",
     ] = ()
     copilot: Annotated[
         tuple[Repository, ...],
-        "Repositories in which Copilot gets the issues that no fixer can repair. List them in `repositories`, too.",
+        "Repositories in which Copilot is assigned the issues that no built-in fixer can repair. They must also be "
+        "in `repositories`.",
     ] = ()
     review: Annotated[
-        tuple[Repository, ...], "Repositories in which Copilot reviews our pull requests."
+        tuple[Repository, ...], "Repositories in which Copilot reviews the fleet's pull requests."
     ] = ()
     review_all: Annotated[
         tuple[Repository, ...], "Repositories in which Copilot reviews all pull requests."
     ] = ()
     model_price: Annotated[
         Price,
-        'US dollars for a million input and output tokens of `model`, such as "3,15". Empty: the built-in table.',
+        'Prices of `model` in US dollars per million input tokens and per million output tokens, such as "3,15". If '
+        "empty, the node uses its built-in price list.",
     ] = Price("")
-    fallback_model_price: Annotated[Price, "The same for `fallback_model`."] = Price("")
+    fallback_model_price: Annotated[
+        Price, "Prices of `fallback_model`, in the same form as `model_price`."
+    ] = Price("")
     labels: Annotated[
-        tuple[Label, ...], "Labels for a new pull request, each of up to 50 characters."
+        tuple[Label, ...], "Labels for a new pull request. Each label may have up to 50 characters."
     ] = FILING.pull_labels
-    model_timeout: Annotated[Duration, "Maximum time for one answer of a model."] = Duration("5m")
+    model_timeout: Annotated[Duration, "Maximum time to wait for one response from a model."] = Duration(
+        "5m"
+    )
     model_tokens: Annotated[
-        int, Meta(ge=1, le=1_000_000), "Maximum tokens in one answer of a model, with its reasoning."
+        int,
+        Meta(ge=1, le=1_000_000),
+        "Maximum number of tokens in one response from a model, including its reasoning.",
     ] = 8192
     ignore_checks: Annotated[
         tuple[Text, ...],
-        'Statuses, checks of apps and workflows that do not count for a draft, such as "Vercel*".',
+        "Commit statuses, app checks and workflows that the node ignores when it decides whether a draft pull "
+        'request has passed, such as "Vercel*".',
     ] = ()
     drafts_per_hour: Annotated[
         Number, "Maximum new pull requests per hour in each repository, for the whole fleet."
@@ -331,21 +387,27 @@ class Pulls(Struct, frozen=True):
 class Ci(Struct, frozen=True):
     """Failed runs of GitHub Actions."""
 
-    enabled: Annotated[bool, "Watch workflows. `aggregator enable --ci` sets it for the fleet."] = False
+    enabled: Annotated[
+        bool,
+        "Watch GitHub Actions, and count failed runs as errors. `aggregator enable --ci` sets it for the whole "
+        "fleet.",
+    ] = False
     repositories: Annotated[
-        tuple[Repository, ...], "Which of the repositories that get issues are watched. Empty: all."
+        tuple[Repository, ...],
+        "Repositories to watch, out of the repositories that get issues. If empty, all of them are watched.",
     ] = ()
     branches: Annotated[
-        tuple[Text, ...], 'Watched branches besides the default one, such as "release/*".'
+        tuple[Text, ...], 'Branches to watch in addition to the default branch, such as "release/*".'
     ] = ()
     workflows: Annotated[
-        tuple[Text, ...], 'Watched workflows, by name or file, such as "test-*.yml". Empty: all.'
+        tuple[Text, ...],
+        'Workflows to watch, by name or file name, such as "test-*.yml". If empty, all workflows are watched.',
     ] = ()
-    excluded_workflows: Annotated[
-        tuple[Text, ...], "Workflows that are not watched, by name or file."
-    ] = ()
+    excluded_workflows: Annotated[tuple[Text, ...], "Workflows not to watch, by name or file name."] = ()
     patterns: Annotated[
-        str, "File with your own patterns for logs and errors, relative to the configuration file."
+        str,
+        "File with your own patterns for logs and errors. A relative path starts at the directory of the "
+        "configuration file.",
     ] = ""
     interval: Annotated[Duration, "For tests: time between two polls."] = Duration("20s")
 
@@ -355,7 +417,8 @@ class Notify(Struct, frozen=True):
 
     command: Annotated[
         tuple[Text, ...],
-        "Program and arguments that get each notification as JSON on standard input. No shell is involved.",
+        "Command that receives each notification as JSON on standard input, as a list of a program and its "
+        "arguments. It runs without a shell.",
     ] = ()
     webhook: Annotated[
         Webhook,
@@ -366,19 +429,19 @@ class Notify(Struct, frozen=True):
         tuple[EventKind, ...], f"Events that cause a notification: {', '.join(get_args(EventKind))}."
     ] = get_args(EventKind)
     interval: Annotated[Duration, "Minimum time between notifications."] = Duration("10s")
-    timeout: Annotated[Duration, "Maximum time for the command, or for one attempt to post."] = Duration(
-        "10s"
-    )
+    timeout: Annotated[
+        Duration, "Timeout for `command`, and for each attempt to send a notification."
+    ] = Duration("10s")
     chat: Annotated[
         ChatAddresses,
-        "Addresses of chats, pagers and e-mail in the form of Apprise, separated by blanks. They are secrets, so "
-        "prefer the systemd credential notify-chat, which takes precedence, or AGGREGATOR_NOTIFY_CHAT.",
+        "Apprise URLs of chats, pagers and e-mail recipients, separated by spaces. They are secrets, so prefer the "
+        "systemd credential notify-chat, which takes precedence, or AGGREGATOR_NOTIFY_CHAT.",
     ] = ChatAddresses("")
     chats: Annotated[
         Mapping[ChatName, ChatAddresses],
         Meta(max_length=CHATS),
-        f"Up to {CHATS} chats that rules can name, each with addresses as in `chat`. "
-        "A name has letters, digits, - and _. The systemd credential notify-chats takes precedence.",
+        f"Up to {CHATS} chats that rules can notify by name, each with URLs as in `chat`. A name consists of letters, "
+        "digits, - and _. The systemd credential notify-chats takes precedence.",
     ] = {}
 
 
@@ -388,8 +451,8 @@ class Web(Struct, frozen=True):
     url: Annotated[
         str,
         Meta(pattern=r"^(https?://[A-Za-z0-9\[][A-Za-z0-9._:\]-]{0,200}/?)?\Z"),
-        'Where people open the page, such as "https://errors.example.org", without a path or a secret. '
-        "Notifications and issues link to it.",
+        'Address at which people open the web page, such as "https://errors.example.org", without a path or a '
+        "secret. Notifications and issues link to it.",
     ] = ""
 
 
@@ -407,7 +470,11 @@ class Client(Struct, frozen=True):
 class Retention(Struct, frozen=True):
     """How long data is kept."""
 
-    samples: Annotated[Days, "How long the node keeps stack traces and log lines."] = Days("30d")
+    samples: Annotated[
+        Days,
+        "How long the node keeps samples. A sample is an occurrence, with its stack trace and log lines, that is "
+        "kept longer than other occurrences and is copied to other machines.",
+    ] = Days("30d")
     size: Annotated[
         Size,
         "Database size above which the node deletes stack traces and log lines. Counts are kept.",
@@ -415,14 +482,17 @@ class Retention(Struct, frozen=True):
 
 
 class Occurrences(Struct, frozen=True):
-    """The single occurrences that this machine keeps for seven days, beside its samples."""
+    """The recent occurrences of each error, which this machine keeps for seven days."""
 
     size: Annotated[
-        Room, "Room for them on disk; on a light node at most 4MiB. 0: keep none, and delete their file."
+        Room,
+        "Maximum disk space for recent occurrences. A light node uses at most 4MiB. With 0, the node keeps no "
+        "recent occurrences and deletes their file.",
     ] = Room("256MiB")
     requests: Annotated[
         bool,
-        "Those from an SDK also keep the request's path, query and body, and the user's id and e-mail address.",
+        "For occurrences from an SDK, also store the request's path, query and body, and the user's id and e-mail "
+        "address.",
     ] = False
 
 
@@ -440,20 +510,25 @@ class Network(Struct, frozen=True):
     """Connections to other nodes. These settings apply only after `init` or `join`."""
 
     enabled: Annotated[bool, "Connect to the other nodes in the fleet."] = True
-    listen: Annotated[tuple[ListenAddress, ...], "Addresses to listen on."] = (
+    listen: Annotated[
+        tuple[ListenAddress, ...],
+        "Addresses on which the node listens for other nodes, in the multiaddr format of libp2p.",
+    ] = (
         ListenAddress("/ip4/0.0.0.0/tcp/4718"),  # IPFS uses 4001, the usual port of libp2p
     )
     announce: Annotated[
         tuple[TransportAddress, ...],
-        "Addresses at which other nodes reach this one, if they differ from `listen`.",
+        "Addresses at which other nodes reach this node, if they differ from `listen`.",
     ] = ()
     seeds: Annotated[
         tuple[NodeAddress, ...],
-        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…", besides those in the invitation. '
-        'A DNS name needs no peer id: "/dns/errors.example.org/tcp/4718".',
+        "Nodes to contact first, in addition to the nodes in the invitation, such as "
+        '"/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…". A DNS name needs no peer id: "/dns/errors.example.org/tcp/4718".',
     ] = ()
-    mdns: Annotated[bool, "Look for nodes on the local network."] = False
-    max_links: Annotated[int, Meta(ge=2, le=32), "Maximum connections to other nodes, 2 to 32."] = 16
+    mdns: Annotated[bool, "Discover other nodes on the local network with multicast DNS."] = False
+    max_links: Annotated[
+        int, Meta(ge=2, le=32), "Maximum number of connections to other nodes, from 2 to 32."
+    ] = 16
 
 
 class Config(Struct, frozen=True):

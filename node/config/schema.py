@@ -243,12 +243,12 @@ class Github(Struct, frozen=True):
     ] = "https://api.github.com"
     repository: Annotated[
         RepositoryOrNone,
-        'Repository ("owner/name") for the issues of all services that are not in `routes`. If empty, these '
+        'Repository for the issues of all services that are not in `routes`, as "owner/repository". If empty, these '
         "services get no issues.",
     ] = ""
     routes: Annotated[
         Mapping[Text, Repository],
-        'Repositories for individual services, such as { checkout = "acme/shop" }.',
+        'The "owner/repository" for individual services, such as { checkout = "acme/shop" }.',
     ] = {}
     app_id: Annotated[
         Number,

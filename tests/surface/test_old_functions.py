@@ -92,7 +92,7 @@ def test_amounts_and_settings_are_read_and_listed():
     ]
     assert parse_units("1 hour, 30 min", {"h": 3600, "m": 60}) == 5400
     assert [parse_units(each, BYTES) for each in ("2m", "7", "1h")] == [2 * 1024**2, 7, -1]
-    assert "| `filing.issues` | `false` | Create issues. |" in tables().splitlines()
+    assert '| `log.format` | `"text"` | Log format: text or json. |' in tables().splitlines()
 
 
 @pytest.mark.parametrize(

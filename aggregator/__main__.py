@@ -19,16 +19,18 @@ Run CMD, report an error if it fails, and exit with its status.
   --service NAME      the service of the error (default: the name of CMD)
   --severity LEVEL    low, medium, high or critical; by default, a critical
                       error gets its issue after the first failure
-  --environment NAME  such as production; sets AGGREGATOR_ENVIRONMENT
+  --environment NAME  where CMD runs, such as production; also sets
+                      AGGREGATOR_ENVIRONMENT for CMD
   --config FILE       report to the socket and the spool that this file names
 
 For a scheduled job, the fleet also reports an error if a run is missing:
 
-  --every PERIOD      how often it runs, such as 15m or 1d
-  --schedule CRON     or when, such as '0 3 * * *' or a timer's 'Mon 03:00'
+  --every PERIOD      how often the scheduled job runs, such as 15m or 1d
+  --schedule CRON     when the scheduled job runs, such as '0 3 * * *' or a
+                      systemd timer's 'Mon 03:00'; use it instead of --every
   --grace PERIOD      how late a run may end (default: a tenth of the period,
                       at least 10m, plus the duration of the last run)
-  --name NAME         the name of the job (default: that of its script)
+  --name NAME         the name of the job (default: the name of its script)
 """
 SCHEDULE = ("--every", "--schedule", "--grace", "--name")
 IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it

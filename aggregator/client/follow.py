@@ -156,7 +156,7 @@ def _explain_losses() -> None:
 def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         "aggregator follow",
-        description="Report each stack trace and each line of level error in standard input or the journal.",
+        description="Report the stack traces and error lines in standard input or in the journal.",
         epilog="Example: `tail -n 0 -F worker.log | aggregator follow --service worker`",
         allow_abbrev=False,
     )

@@ -1,4 +1,4 @@
-"""All verbs with their options, in the order of `aggregator help --all`.
+"""All verbs with their options, grouped by the sections of `aggregator help --all`.
 
 A verb names the function that runs it, by its path from this folder or from `node`. Its file is imported only when
 the verb runs, so that a query is quick, and help needs only the standard library.
@@ -21,7 +21,9 @@ from node.cli.parser import readable as readable
 from node.pulls.cli.verbs import add_pulls
 from node.upgrade.commands import current_arguments, explain_retired
 
-JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
+JSON_LINES = (
+    "an error's name from `aggregator errors` (default: read errors as JSON lines from standard input)"
+)
 
 
 def parse_uses(given: str) -> int:
@@ -57,7 +59,13 @@ def make_parser() -> Verb:
     add_ci(verbs)
     verbs.title("Get help")
     verb = verbs.add_bare("help", "app.show_help", "list the everyday commands, or explain one command")
-    verb.text("words", "such as mute, or config set", metavar="COMMAND", nargs="*", default=[])
+    verb.text(
+        "words",
+        "the command to explain, such as mute or config set",
+        metavar="COMMAND",
+        nargs="*",
+        default=[],
+    )
     verb.add_argument("--all", "-a", dest="every", action="store_true", help="list all commands")
     return parser
 
@@ -72,7 +80,7 @@ def add_queries(verbs: Verbs) -> None:
     verb = verbs.add(
         "show",
         "errors.detail.show",
-        "show one error: where it occurs, when it began, and its stack trace",
+        "show one error with its stack trace, machines and history",
     )
     verb.flag("--markdown", "print Markdown, for a chat or a coding agent")
     verb.text("name", f"{ERROR}; or the name of one occurrence", metavar="ERROR")
@@ -84,38 +92,42 @@ def add_queries(verbs: Verbs) -> None:
     verb.text("name", ERROR, metavar="ERROR")
     verb.text(
         "words",
-        "only those with this id, number, user:ID or TAG:VALUE",
+        "only occurrences that contain this id, number, user:ID or TAG:VALUE",
         metavar="WORD",
         nargs="*",
         default=[],
     )
-    verb.text("--before", "only those that are older than this one", metavar="OCCURRENCE")
-    verb.number("--limit", "show at most N, up to 100")
+    verb.text("--before", "only occurrences that are older than this occurrence", metavar="OCCURRENCE")
+    verb.number("--limit", "show at most N occurrences (the maximum is 100)")
     verb = verbs.add(
         "explain",
         "errors.preview.explain",
-        "explain how an error is grouped, and why it does or does not have an issue",
+        "explain how an error is grouped, and whether it gets an issue",
     )
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
     verb = verbs.add(
         "preview", "errors.preview.preview", "show the issue for an error, without creating it"
     )
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
-    verbs.add_query("issues", "errors.issues.issues", "list the issues")
+    verbs.add_query(
+        "issues", "errors.issues.issues", "list the GitHub issues that the fleet has created"
+    )
     verbs.add_query("bundles", "errors.issues.bundles", "list the errors that are waiting for an issue")
     verbs.add_query("stats", "errors.listing.stats", "show totals by severity and service")
     verb = verbs.add("web", "errors.web.web", "show the whole fleet on a web page")
     verb.text(
-        "--listen", "a port, or an address and a port (default: 127.0.0.1:7780)", metavar="ADDRESS"
+        "--listen",
+        "the port, or the address and port, to listen on (default: 127.0.0.1:7780)",
+        metavar="ADDRESS",
     )
     verb.text("--tls-cert", "serve HTTPS with this certificate", metavar="FILE")
-    verb.text("--tls-key", "the key of that certificate", metavar="FILE")
-    verb.text("--name", "the host name in that certificate", metavar="HOST")
+    verb.text("--tls-key", "the private key of the certificate", metavar="FILE")
+    verb.text("--name", "the host name in the certificate", metavar="HOST")
     verb.text("--proxy", "the https address of your reverse proxy", metavar="URL")
-    verb.flag("--quiet", "do not print the secret addresses")
+    verb.flag("--quiet", "do not print the page's addresses, which contain secrets")
     verb.flag("--show-address", "print the addresses of the running page, and exit")
     verbs.add_bare(
-        "mcp", "errors.mcp.mcp", "let a coding agent read the errors, as an MCP server"
+        "mcp", "errors.mcp.mcp", "run an MCP server through which a coding agent reads the errors"
     ).places()
 
 
@@ -125,24 +137,29 @@ def _add_releases(verbs: Verbs) -> None:
     listing = verbs.add("releases", "errors.releases.releases", text)
     verbs = Verbs(listing, required=False)
     show = verbs.add(
-        "show", "errors.releases.show", "sort the errors of a release: new, returned, known, not seen"
+        "show", "errors.releases.show", "list a release's errors as new, returned, known or not seen"
     )
     check = verbs.add(
         "check", "errors.releases.check", "exit with 1 if a release has a new or returned error"
     )
     check.epilog = (
-        "Exit codes: 0 the release passes, 1 it fails, 2 wrong usage, 3 there is no verdict. "
+        "The exit code is 0 if the release passes, 1 if it fails, 2 for invalid usage, "
+        "and 3 if the release cannot be judged. "
         "A release without any error passes."
     )
     for verb in (show, check):
-        verb.text("name", "such as 2.5.0, shop@2.5.0, or seven digits of a commit", metavar="RELEASE")
+        verb.text(
+            "name",
+            "the release, such as 2.5.0, shop@2.5.0 or the first seven digits of a commit",
+            metavar="RELEASE",
+        )
     for verb in (listing, show, check):
         # Without a default, these options may also stand before `show` or `check`.
         verb.text("--service", "only this service", default=argparse.SUPPRESS)
         text = "only occurrences in this environment, even if a rule gives them no issue"
         verb.text("--environment", text, metavar="NAME", default=argparse.SUPPRESS)
     check.number("--min-count", "ignore an error with fewer than N occurrences (default: 1)", default=1)
-    text = "watch for this long, such as 10m, and fail at the first such error"
+    text = "keep watching for this long, such as 10m, and fail at the first new or returned error"
     check.text("--wait", text, metavar="TIME", default="0s")
 
 
@@ -151,58 +168,80 @@ def add_decisions(verbs: Verbs) -> None:
     verb = verbs.add("resolve", "triage.resolve.resolve", "mark an error as fixed, and close its issue")
     verb.text("name", ERROR, metavar="ERROR")
     verb.further_errors()
-    verb.flag("--undo", "make it active again, and reopen its issue")
+    verb.flag("--undo", "mark the error as active again, and reopen its issue")
     verb = verbs.add_decision("mute", "do not create an issue for an error")
+    verb.epilog = (
+        "A muted error is still counted. Without an option, the mute lasts until `aggregator unmute`."
+    )
     verb.further_errors()
-    verb.add_argument("--for", dest="duration", metavar="TIME", help="for a time such as 2h")
-    text = "until a date such as monday or 2026-12-26 (UTC)"
+    verb.add_argument(
+        "--for", dest="duration", metavar="TIME", help="end the mute after this time, such as 2h"
+    )
+    text = "end the mute on this date, such as monday or 2026-12-26 (UTC)"
     verb.add_argument("--until", dest="duration", type="until {}".format, metavar="DATE", help=text)
-    verb.number("--until-rate", "until it occurs more than N times in 15 minutes")
-    verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
-    verb.text(
-        "--until-environment", "until it occurs in this environment, such as production", metavar="NAME"
-    )
+    verb.number("--until-rate", "end the mute when the error occurs more than N times in 15 minutes")
+    text = "end the mute when the error occurs in exactly this release, such as the release that should fix it"
+    verb.text("--until-release", text, metavar="RELEASE")
+    text = "end the mute when the error occurs in this environment, such as production"
+    verb.text("--until-environment", text, metavar="NAME")
     verbs.add_decision("unmute", "undo `mute`").further_errors()
-    verb = verbs.add_decision(
-        "forget", "make an error reach its threshold again before it gets an issue"
-    )
+    verb = verbs.add_decision("forget", "restart an error's count towards its threshold from zero")
     verb.further_errors()
-    verbs.add_decision("refile", "create an issue below the threshold, or replace a declined one")
+    verbs.add_decision(
+        "refile",
+        "create an issue for an error even if it is below its threshold, or its issue was declined or deleted",
+    )
     verb = verbs.add("merge", "triage.patterns.merge", "treat several errors as one bug, with one issue")
     verb.usage = (
         "%(prog)s ERROR OTHER [ERROR ...]\n       %(prog)s --like TEXT [--service SERVICE] [--dry-run]"
     )
     # With nargs="?", argparse would refuse an option between the two.
     verb.text("name", ERROR, metavar="ERROR").required = False
-    verb.text("other", "the other error", metavar="OTHER").required = False
+    verb.text("other", "the error to merge it with", metavar="OTHER").required = False
     verb.further_errors()
-    text = "all errors with this in their message, now and later; * is one word: 'declined for user *'"
+    text = (
+        "merge all present and future errors whose message contains TEXT; "
+        "* matches one word, as in 'declined for user *'"
+    )
     verb.text("--like", text, metavar="TEXT", default=None)
     verb.text("--service", "with --like: only errors from this service")
     verb.flag("--dry-run", "with --like: list the matches, but change nothing")
     verbs.add_query(
-        "patterns", "triage.patterns.patterns", "list the learned patterns, and those of `merge --like`"
+        "patterns",
+        "triage.patterns.patterns",
+        "list the patterns that merge errors with similar messages",
     )
     verb = verbs.add(
-        "split", "triage.patterns.split", "undo `merge`, end a pattern, or take one error out of it"
+        "split",
+        "triage.patterns.split",
+        "undo `merge`, remove a pattern, or take an error out of a pattern",
     )
     verb.text("name", ERROR, metavar="ERROR")
     verb.text(
-        "other", "separate ERROR from this error only (default: from all)", metavar="OTHER", nargs="?"
+        "other",
+        "separate ERROR only from this error (default: from all errors)",
+        metavar="OTHER",
+        nargs="?",
     )
     verb = verbs.add(
         "erase", "triage.erase.erase", "delete stack traces, log lines and context on all machines"
     )
     verb.usage = "%(prog)s (ERROR ... | --service NAME | --all) [--yes] [--dry-run]"
     verb.text("names", ERROR, metavar="ERROR", nargs="*", default=[])
-    verb.text("--service", "all errors from this service", metavar="NAME", action="append", default=[])
-    verb.flag("--all", "all errors")
-    verb.flag("--yes", "do not ask")
-    verb.flag("--dry-run", "show what it would delete, but change nothing")
+    verb.text(
+        "--service",
+        "erase the occurrences of all errors from this service",
+        metavar="NAME",
+        action="append",
+        default=[],
+    )
+    verb.flag("--all", "erase the occurrences of all errors")
+    verb.flag("--yes", "do not ask for confirmation")
+    verb.flag("--dry-run", "show what would be deleted, but change nothing")
 
 
 def add_rules(verbs: Verbs) -> None:
-    text = "list the rules that choose issues, assignees and chats"
+    text = "list the rules that control issues, assignees and notifications"
     verbs = Verbs(verbs.add("rules", "triage.rules.rules", text), required=False)
     verb = verbs.add("add", "triage.rules.add", "add a rule for all machines")
     verb.usage = "%(prog)s [CONDITION ...] EFFECT [EFFECT ...]"
@@ -214,26 +253,36 @@ def add_rules(verbs: Verbs) -> None:
         ("--service", "NAME", "this service, such as 'billing*'"),
         ("--environment", "NAME", "this environment, such as staging"),
         ("--severity", "SEVERITY", f"one of {', '.join(limits.SEVERITIES)}"),
-        ("--title", "TEXT", "this masked title, such as '*BrokenPipe*'"),
+        ("--title", "TEXT", "an error with this title, such as '*BrokenPipe*'"),
     ):
         verb.text(name, f"condition: {text}", metavar=value, action="append", default=[])
-    verb.flag("--no-issue", "count the occurrences, but create and reopen no issue")
-    verb.number("--threshold", "create an issue after N occurrences")
+    verb.flag("--no-issue", "effect: count the occurrences, but do not create or reopen an issue")
+    verb.number("--threshold", "effect: create an issue after N occurrences")
     for name, value, text in (
         ("assignee", "LOGIN", "assign new issues to this person"),
         ("label", "LABEL", "add this label to new issues"),
-        ("chat", "NAME", "notify the chat notify.chats.NAME, not notify.chat"),
+        ("chat", "NAME", "notify the chat notify.chats.NAME instead of notify.chat"),
     ):
-        verb.text(f"--{name}", text, dest=f"{name}s", metavar=value, action="append", default=[])
-    verb.flag("--no-chat", "send no notification")
-    verb = verbs.add("remove", "triage.rules.remove", "end a rule on all machines")
+        verb.text(
+            f"--{name}", f"effect: {text}", dest=f"{name}s", metavar=value, action="append", default=[]
+        )
+    verb.flag("--no-chat", "effect: send no notification")
+    verb = verbs.add("remove", "triage.rules.remove", "remove a rule from all machines")
     verb.text("name", "a name from `aggregator rules`", metavar="RULE")
 
 
 def add_panic(verbs: Verbs) -> None:
-    verbs.title("Fix an error")
-    verb = verbs.add("panic", "running.operate.panic", "stop all machines from writing to GitHub")
-    verb.flag("--close", "also close this fleet's pull requests")
+    verbs.title("Stop creating issues (errors are still counted)")
+    text = "stop this machine from writing to GitHub, until `resume`"
+    verbs.add("pause", "settings.config.pause", text).epilog = (
+        "If another machine has issues enabled and a token, it takes over. "
+        "To stop the whole fleet, use `aggregator panic`."
+    )
+    verbs.add("resume", "settings.config.resume", "undo `pause` on this machine")
+    text = "stop all machines from writing to GitHub, until `panic --end`"
+    verb = verbs.add("panic", "running.operate.panic", text)
+    verb.epilog = "To stop only this machine, use `aggregator pause`."
+    verb.flag("--close", "also close the fleet's open pull requests")
     verb.flag("--end", "let all machines write to GitHub again")
 
 
@@ -243,8 +292,13 @@ def add_jobs(verbs: Verbs) -> None:
     verbs = Verbs(verbs.add("jobs", "errors.jobs.jobs", text), required=False)
     verb = verbs.add("remove", "errors.jobs.remove", "stop watching a job, until it runs again")
     verb.text("name", "the name of the job, or of its error", metavar="JOB")
-    verb.text("--service", "its service, if several jobs have this name", default=None)
-    verb.text("--environment", "its environment, likewise", metavar="NAME", default=None)
+    verb.text("--service", "the job's service, if several jobs have this name", default=None)
+    verb.text(
+        "--environment",
+        "the job's environment, if several jobs have this name",
+        metavar="NAME",
+        default=None,
+    )
 
 
 def add_reports(verbs: Verbs) -> None:
@@ -258,11 +312,13 @@ def add_reports(verbs: Verbs) -> None:
     verb.choice("--severity", "the severity of the error", limits.SEVERITIES)
     verb.text(
         "--fingerprint",
-        "group errors by this text, not by the message; may be repeated",
+        "count all reports with the same fingerprint as one error, even if their messages differ; "
+        "if you repeat the option, all values must match",
+        metavar="TEXT",
         action="append",
         default=None,
     )
-    verb.number("--count", "the number of occurrences", most=limits.COUNT, default=1)
+    verb.number("--count", "report N occurrences at once (default: 1)", most=limits.COUNT, default=1)
     verb.text(
         "--context",
         "extra context for the error; may be repeated",
@@ -277,36 +333,45 @@ def add_reports(verbs: Verbs) -> None:
     text = "report the errors in a running log, or in the journal of a unit"
     verb = verbs.add_bare("follow", "report.follow", text, prefix_chars="\0", add_help=False)
     verb.add_argument("arguments", nargs=argparse.REMAINDER)
-    verbs = Verbs(verbs.add_bare("units", "", "install the node's service; report services that fail"))
+    verbs = Verbs(
+        verbs.add_bare("units", "", "install the node as a systemd service, or report failed services")
+    )
     for name, text in (
         ("install", "install the node's systemd units, after pip has installed the node"),
-        ("uninstall", "stop the node and remove these units; keep settings and data"),
+        ("uninstall", "stop the node and remove its systemd units; keep settings and data"),
     ):
         verbs.add(name, f"running.service.{name}", text).flag(
-            "--user", "a node of your user, not of the system"
+            "--user", "manage your account's own node instead of the system service"
         )
     for name, text in (
-        ("enable", "report each failure of these services"),
-        ("disable", "undo `enable`"),
+        ("enable", "report each failure of systemd services as an error"),
+        ("disable", "stop reporting the failures of systemd services"),
     ):
         verb = verbs.add(name, f"running.units.{name}", text)
-        verb.text("units", "such as backup.service", metavar="UNIT", nargs="*", default=[])
+        verb.text("units", "a service, such as backup.service", metavar="UNIT", nargs="*", default=[])
         verb.add_argument(
-            "--all", dest="every", action="store_true", help="all services, also future ones"
+            "--all",
+            dest="every",
+            action="store_true",
+            help="all services, including services that are installed later",
         )
-        verb.flag("--user", "the services of your user, not those of the system")
+        verb.flag("--user", "your account's services instead of the system's services")
     verb = verbs.add(
         "report", "running.units.report", "report the last failure of a service; systemd runs this"
     )
-    verb.text("unit", "such as backup.service", metavar="UNIT")
-    verb.flag("--user", "a service of your user, not of the system")
+    verb.text("unit", "a service, such as backup.service", metavar="UNIT")
+    verb.flag("--user", "the service belongs to your account, not to the system")
 
 
 def add_fleet(verbs: Verbs) -> None:
     verbs.title("Set up and connect machines")
     verb = verbs.add("init", "fleet.init.init", "set up this machine as the first in a new fleet")
     verb.text("--name", "the name of the fleet (default: the name of this machine)")
-    verb.text("--window", "the period by which the fleet counts (default: 15m)", metavar="TIME")
+    verb.text(
+        "--window",
+        "the length of the time windows in which errors are counted (default: 15m)",
+        metavar="TIME",
+    )
     verb = verbs.add("invite", "fleet.invite.invite", "print an invitation for another machine")
     verb.text(
         "--expires",
@@ -316,45 +381,49 @@ def add_fleet(verbs: Verbs) -> None:
     )
     verb.text(
         "--uses",
-        "the number of machines that may use it, or `unlimited` (default: 1)",
+        "the number of machines that may use the invitation, or `unlimited` (default: 1)",
         type=parse_uses,
         default=None,
         metavar="N",
     )
     verb.text(
         "--address",
-        "where other machines reach this one; may be repeated",
+        "an address at which other machines reach this machine; may be repeated",
         action="append",
         default=None,
     )
-    text = "a DNS name at which any full node may answer; may be repeated"
+    text = "a DNS name that resolves to one or more full nodes; may be repeated"
     verb.text("--dns", text, action="append", default=None, metavar="NAME[:PORT]")
-    verb.flag("--light", "invite any number of workers, which keep only their own errors")
+    verb.flag("--light", "invite any number of light nodes, which store only their own errors")
     verb.flag("--allow-loopback", "allow loopback addresses, for several nodes on one machine")
-    verb = verbs.add("join", "fleet.join.join", "join a fleet; asks for the invitation")
+    verb = verbs.add("join", "fleet.join.join", "join a fleet; prompts for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     verb.flag("--untested", "join even if no machine answers now")
-    verb.flag("--new-identity", "join as a new machine, because this disk is a copy")
+    verb.flag(
+        "--new-identity", "join as a new machine; use this if the disk was cloned from another machine"
+    )
     verb = verbs.add_query(
         "machines", "fleet.status.machines", "list the machines in the fleet", aliases=["peers"]
     )
-    verb.flag("--all", "also list light machines, and those that left more than a day ago")
-    verb.flag("--light", "list only the light machines; also with --json")
+    verb.flag("--all", "also list light nodes, and machines that left more than a day ago")
+    verb.flag("--light", "list only the light nodes (this also applies to --json)")
     verbs.add_query(
         "leader",
         "fleet.status.leader",
-        "show which machine creates the issues, and why the others do not",
+        "show which machine creates the issues, and why",
     )
     verb = verbs.add("ban", "fleet.bans.ban", "exclude a machine from the fleet")
     verb.text(
-        "name", "a name or ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID"
+        "name",
+        "a machine's name or ID from `aggregator machines`, or a prefix of an invitation's ID",
+        metavar="ID",
     )
-    verb.flag("--lift", "lift the ban")
+    verb.flag("--lift", "undo an earlier ban, so that the machine or invitation is accepted again")
     verb = verbs.add(
-        "rotate-key", "fleet.bans.rotate_key", "replace the fleet's network key in one hour"
+        "rotate-key", "fleet.bans.rotate_key", "replace the fleet's network key, one hour from now"
     )
-    verb.epilog = "Images, and workers that are offline for that hour, then need a new invitation."
-    verb.flag("--now", "replace the key immediately (if it was stolen); locks out all light nodes")
+    verb.epilog = "Machine images, and nodes that are offline for that hour, then need a new invitation."
+    verb.flag("--now", "replace a stolen key immediately; all light nodes then need a new invitation")
 
 
 def add_operation(verbs: Verbs) -> None:
@@ -365,41 +434,47 @@ def add_operation(verbs: Verbs) -> None:
     )
     verb.flag("--offline", "do not contact GitHub")
     verb.flag("--verbose", "show all findings, not only the problems")
-    text = "test GitHub instead, by writing to this scratch repository; needs no node"
+    text = "only test the GitHub integration, by writing to this scratch repository; needs no node"
     verb.text("--live", text, metavar="OWNER/SCRATCH", default=None)
     verb.flag("--yes", "with --live: do not ask before writing")
-    verb.flag("--model", "test the coding agent instead, with one request to each model")
+    verb.flag("--model", "only test the coding agent, with one request to each model")
     verb = verbs.add(
         "enable",
         "settings.config.enable",
-        "turn on GitHub issues, the CI watch, Sentry or OpenTelemetry",
+        "turn on GitHub issues, CI monitoring, Sentry or OpenTelemetry",
     )
-    verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
+    verb.text("--github-repo", "create issues in this repository", metavar="OWNER/REPO")
     verb.flag("--ci", "watch GitHub Actions, and count failed runs as errors")
     verb.flag("--sentry", "accept errors from Sentry SDKs and print the DSN; does not turn on issues")
-    verb.flag("--otlp", "accept errors from OpenTelemetry SDKs and print their variables")
+    verb.flag(
+        "--otlp", "accept errors from OpenTelemetry SDKs, and print the environment variables to set"
+    )
     verb.text(
         "--github-token", "show how to give the token to the node; does not store TOKEN", metavar="TOKEN"
     )
     verb = verbs.add(
-        "disable",
-        "settings.turn_off.disable",
-        "stop creating issues, or turn off only what an option names",
+        "disable", "settings.turn_off.disable", "turn off CI monitoring, Sentry or OpenTelemetry"
     )
     verb.flag("--ci", "stop watching GitHub Actions, in the whole fleet")
     verb.flag("--sentry", "close the port that Sentry and OpenTelemetry SDKs share")
     verb.flag("--otlp", "the same as --sentry")
-    verbs.add("pause", "settings.config.pause", "stop creating issues; errors are still counted")
-    verbs.add("resume", "settings.config.resume", "create issues again after `pause`")
+    verb.epilog = "Without an option, this command is the same as `aggregator pause`."
     verb = verbs.add("bundle", "running.operate.bundle", "create the waiting issues now, or show them")
-    verb.flag("--now", "do not wait for the next scheduled run")
+    verb.flag("--now", "create the issues now instead of at the next scheduled run")
     verb.flag("--dry-run", "show the issues, but do not create them")
     verb = verbs.add("notify", "running.operate.notify", "show notification settings and results")
     verb.flag("--test", "send a test notification")
     verb.add_argument(
-        "--chat", default="", metavar="NAME", help="with --test: only this chat, on any machine"
+        "--chat",
+        default="",
+        metavar="NAME",
+        help="with --test: notify only this named chat, which any machine may define",
     )
-    verbs.add("reload", "running.operate.reload", "reload the settings and the token")
+    verbs.add(
+        "reload",
+        "running.operate.reload",
+        "make the running node reload its settings and its GitHub token",
+    )
     verb = verbs.add(
         "backup", "running.backup.backup", "save the keys, settings and database in one file"
     )
@@ -407,32 +482,34 @@ def add_operation(verbs: Verbs) -> None:
     verb.epilog = (
         "The node may keep running. The file omits tokens, secret settings and recent occurrences."
     )
-    verb = verbs.add("restore", "running.restore.restore", "bring a node back from a backup")
+    verb = verbs.add("restore", "running.restore.restore", "restore a node from a backup")
     verb.text("file", "a file from `aggregator backup`; `-` is standard input", metavar="FILE")
-    verb.flag("--yes", "do not ask")
+    verb.flag("--yes", "do not ask for confirmation")
     verb.epilog = (
-        "Stop the node first. Existing keys and data are set aside, and existing settings stay."
+        "Stop the node first. Existing keys and data are moved aside, and existing settings are kept."
     )
     verbs = Verbs(verbs.add_bare("config", "", "show and change settings"))
     verbs.add("show", "settings.config.show_settings", "show every setting, its value and its source")
     verb = verbs.add("get", "settings.config.get_setting", "print the value of one setting")
-    verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
+    verb.text("key", "the setting, such as filing.issues or bundle.services.web", metavar="KEY")
     verb = verbs.add(
         "set", "settings.config.set_setting", "change one setting, and reload the running node"
     )
-    verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
-    verb.text("value", "lists as a,b,c; tables as a=1,b=2", metavar="VALUE")
-    verb.flag("--fleet", "change it for all machines")
-    verb = verbs.add("unset", "settings.config.unset_setting", "remove one setting from the file")
-    verb.text("key", "such as bundle.threshold, or bundle.services.web", metavar="KEY")
-    verb.flag("--fleet", "remove the fleet's value instead")
+    verb.text("key", "the setting, such as filing.issues or bundle.services.web", metavar="KEY")
+    verb.text("value", "the new value; write a list as a,b,c and a table as a=1,b=2", metavar="VALUE")
+    verb.flag("--fleet", "change the setting for all machines")
     verb = verbs.add(
-        "import", "settings.config_import.import_settings", "take over the settings of another tool"
+        "unset", "settings.config.unset_setting", "remove one setting from the configuration file"
     )
-    text = "its JSON, YAML or .env files (default: the usual ones, and --env)"
+    verb.text("key", "the setting, such as bundle.threshold or bundle.services.web", metavar="KEY")
+    verb.flag("--fleet", "remove the value that the fleet shares instead")
+    verb = verbs.add(
+        "import", "settings.config_import.import_settings", "import the settings of another tool"
+    )
+    text = "the tool's JSON, YAML or .env files (default: its usual files, and --env)"
     verb.text("files", text, metavar="FILE", nargs="*", type=Path, default=[])
-    verb.flag("--env", "read its environment variables")
-    verb.flag("--write", "write the settings; without this they are only shown")
+    verb.flag("--env", "read the tool's environment variables")
+    verb.flag("--write", "write the settings; without this option, they are only shown")
     verbs.add(
         "check",
         "settings.config.check_settings",

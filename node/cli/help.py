@@ -1,4 +1,4 @@
-"""The first screen of help, and suggestions for mistyped words."""
+"""The first screen of help, the advanced commands, and suggestions for mistyped words."""
 
 from collections.abc import Collection
 from difflib import get_close_matches
@@ -19,7 +19,7 @@ See and fix them:
   errors, show  list and search errors, or show one with its stack trace
   releases      see whether a deploy brought new errors
   web           show all errors on a web page
-  resolve, mute close the issue of a fixed error, or create none for it
+  resolve, mute close the issue of a fixed error, or create no issue for it
   pulls         see the pull requests that fix errors
   jobs, ci      show the health of scheduled jobs, or of GitHub Actions
 Operate:
@@ -29,6 +29,11 @@ Operate:
 
 All commands: aggregator help --all      One command: aggregator help COMMAND
 """
+# Few people need these commands, so `help --all` lists them last.
+ADVANCED = (
+    *("ban", "bundle", "bundles", "disable", "erase", "forget", "leader"),
+    *("patterns", "preview", "refile", "reload", "rotate-key", "stats"),
+)
 # The words of other tools for our commands.
 SYNONYMS = {
     "setup": "init",
@@ -44,6 +49,7 @@ SYNONYMS = {
     "ignore": "mute",
     "snooze": "mute",
     "settings": "config",
+    "stop": "pause",
     "deploys": "releases",
     "cron": "jobs",
     "monitors": "jobs",

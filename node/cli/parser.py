@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NoReturn
 
-from node.cli.help import SYNONYMS, find_similar
+from node.cli.help import ADVANCED, SYNONYMS, find_similar
 
 USAGE = 2  # the exit code
 COLUMNS = 80
-ERROR = "a name from `aggregator errors`, its first characters, or its issue, such as '#6' or 6"
+ERROR = "an error's name from `aggregator errors`, a prefix of the name, or an issue, such as '#6' or 6"
 
 
 class Verb(argparse.ArgumentParser):
@@ -18,9 +18,20 @@ class Verb(argparse.ArgumentParser):
         super().__init__(*arguments, **options)
         self.commands: dict[str, Verb] = {}
         self.short_help = ""  # `--help` prints it instead of the full help
+        self.sections: dict[str, list[str]] = {}  # the names of the commands under each title
 
     def format_help(self) -> str:
-        return self.short_help or super().format_help()
+        return self.short_help or super().format_help() + self._list_commands()
+
+    def _list_commands(self) -> str:
+        indent = max(map(len, self.commands), default=0) + 4
+        text = ""
+        for title in sorted(self.sections, key=lambda title: title == "Advanced"):
+            text += f"\n{title}:\n"
+            for name in self.sections[title]:
+                entry = f"  {name}".ljust(indent) + (self.commands[name].description or "")
+                text += textwrap.fill(entry, COLUMNS, subsequent_indent=" " * indent) + "\n"
+        return text
 
     def error(self, message: str) -> NoReturn:
         self.refuse(message)
@@ -101,26 +112,29 @@ class Verbs:
         )
         parser.commands = self._verbs.choices
         parser.usage = "%(prog)s COMMAND ..." if required else "%(prog)s [COMMAND] ..."
-        parser.formatter_class = argparse.RawDescriptionHelpFormatter
-        parser.epilog = ""
+        self._title = "commands"
 
     def title(self, text: str) -> None:
         """Begin a section of the list."""
-        self._parser.epilog = f"{self._parser.epilog}\n{text}:\n"
+        self._title = text
 
     def add(self, name: str, run: str, text: str, **options: Any) -> Verb:
         verb = self.add_bare(name, run, text, **options)
         verb.places()
         # Without a default, `--json` may also stand before a further verb, as in `releases --json check`.
         verb.add_argument(
-            "--json", dest="as_json", action="store_true", default=argparse.SUPPRESS, help="print JSON"
+            "--json",
+            dest="as_json",
+            action="store_true",
+            default=argparse.SUPPRESS,
+            help="print JSON instead of text",
         )
         return verb
 
     def add_query(self, name: str, run: str, text: str, **options: Any) -> Verb:
         """A verb that only reads, so it may be repeated."""
         verb = self.add(name, run, text, **options)
-        verb.flag("--watch", "refresh every 2 s")
+        verb.flag("--watch", "repeat the command every 2 seconds")
         return verb
 
     def add_decision(self, name: str, text: str) -> Verb:
@@ -131,8 +145,8 @@ class Verbs:
 
     def add_bare(self, name: str, run: str, text: str, **options: Any) -> Verb:
         """A verb without common options."""
-        entry = textwrap.fill(f"  {name:<10} {text}", COLUMNS, subsequent_indent=" " * 13)
-        self._parser.epilog = f"{self._parser.epilog}{entry}\n"
+        is_advanced = name in ADVANCED and self._parser.short_help
+        self._parser.sections.setdefault("Advanced" if is_advanced else self._title, []).append(name)
         verb = self._verbs.add_parser(name, description=text, allow_abbrev=False, **options)
         verb.set_defaults(run=run)
         return verb

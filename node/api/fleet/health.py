@@ -173,7 +173,7 @@ def _find_outdated_filers(cluster: "Cluster", elapsed: float) -> list[Finding]:
                 f"{name} creates the issues in {', '.join(repositories)}, but its version {presence.version} is "
                 f"outdated. It ignores {'; '.join(FEATURES[each] for each in missing)}"
             )
-            remedy = f"upgrade {name}, or turn its filing off: run `aggregator disable` there"
+            remedy = f"upgrade {name}, or run `aggregator pause` there, so that it stops creating issues"
             findings.append(_problem(found, remedy))
     return findings
 

@@ -16,17 +16,23 @@ def add_ci(verbs: Verbs) -> None:
     verb.text("file", "the log of a job, or - for standard input", metavar="FILE", nargs="?", type=str)
     add_run(verb, required=False)
     verb.text(
-        "--patterns", "your own patterns (default: ci.patterns)", metavar="FILE", type=Path, default=None
+        "--patterns",
+        "a file with your own patterns for logs (default: the setting ci.patterns)",
+        metavar="FILE",
+        type=Path,
+        default=None,
     )
     verb = verbs.add(
-        "report", "node.ci.cli.run.report", "file or close the issues of one run; needs no node"
+        "report",
+        "node.ci.cli.run.report",
+        "create or close the issues of one workflow run; needs no node",
     )
     add_run(verb, required=True)
     verb = verbs.add(
         "template", "node.ci.cli.template.template", "print a workflow that runs `ci report`"
     )
-    verb.flag("--fix", "let it also open a checked draft pull request")
-    verb.flag("--check", "check that it lists all workflows of this checkout")
+    verb.flag("--fix", "print a workflow that also opens a draft pull request with a tested fix")
+    verb.flag("--check", "check that the installed workflow lists all workflows of this checkout")
     verb.text(
         "--package", "where pip finds error-aggregator, such as git+https://HOST/PATH", metavar="URL"
     )
@@ -34,9 +40,7 @@ def add_ci(verbs: Verbs) -> None:
 
 def add_run(verb: Verb, *, required: bool) -> None:
     verb.text(
-        "--run", "the address of a run, or its ID", dest="run_id", metavar="RUN", required=required
+        "--run", "the URL or ID of a workflow run", dest="run_id", metavar="RUN", required=required
     )
-    text = (
-        "the repository, unless an address names it (default: $GITHUB_REPOSITORY, or github.repository)"
-    )
+    text = "the run's repository, if --run is an ID (default: $GITHUB_REPOSITORY, or github.repository)"
     verb.text("--repo", text, dest="repository", metavar="OWNER/REPO")

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from node.cli.app import make_parser
-from node.cli.help import SYNONYMS
+from node.cli.help import ADVANCED, EVERYDAY, SYNONYMS
 from tests.integration.run_cli import ROOT, Ran
 
 
@@ -38,6 +38,26 @@ def test_full_help_lists_every_command():
     assert code == 0
     assert {*listed(text), "peers"} == set(make_parser().commands)
     assert max(map(len, text.splitlines())) <= 80
+
+
+def read_sections():
+    parts = run("help --all").out.split("\n\n")[3:]
+    return dict(part.split(":\n", 1) for part in parts)
+
+
+def test_full_help_has_one_column_of_descriptions():
+    lines = "\n".join(read_sections().values()).splitlines()
+    assert len({re.match(r"  \S* +", line).end() for line in lines}) == 1
+
+
+def test_full_help_teaches_two_ways_to_stop_issues_and_ends_with_the_advanced_commands():
+    sections = read_sections()
+    (stops,) = (text for title, text in sections.items() if title.startswith("Stop"))
+    assert listed(stops) == ["pause", "resume", "panic"]
+    assert list(sections)[-1] == "Advanced"
+    assert sorted(listed(sections["Advanced"])) == sorted(ADVANCED)
+    assert "issues" not in make_parser().commands["disable"].description
+    assert set(listed(EVERYDAY)).isdisjoint(ADVANCED)
 
 
 @pytest.mark.parametrize("command", ["mute", "config", "config set", "join", "exec", "follow"])

@@ -1,8 +1,9 @@
 """Finds the values of a record that can change without a change of its signature, group, severity or cause.
 
-A probe signs the record with other values. Short, middling and long ones find each rule that keeps a value or counts
-its characters. No probe finds a rule about one special value, such as `[Errno 28]`. So the places where such rules
-apply are never free. A new rule of that sort needs a line here, or a telling word in `aggregator.shapes`.
+Such values are called free. A probe signs the record again with test values. Short, medium and long test values reveal
+every rule that keeps a value or counts its characters. No probe reveals a rule about one special value, such as
+`[Errno 28]`, so the positions where such rules apply are never free. If you add a rule of that sort, extend
+`_find_places`, or `_TELLING` in `aggregator.shapes`.
 """
 
 import re
@@ -21,7 +22,7 @@ from aggregator.signature.s1 import WHOLE_MESSAGES
 from aggregator.signature.source import find_formats
 from aggregator.steps import Slowly
 
-RESERVED = 48  # values that the source lines of a record name; with more, nothing is free
+RESERVED = 48  # If the source lines of a record name more values than this, no value is free.
 
 _PROBES = [
     {INTEGER: integer, DECIMAL: decimal, UUID: uuid, "'": f"'{word}'", '"': f'"{word}"'}
@@ -46,7 +47,7 @@ _COMMAND = re.compile(
     r"(?:ommand|The process):? ['\"`]|Cannot run program|xecutable|[\0\s'\"]--?[A-Za-z]"
 )
 _KEY_END = re.compile(r"\A\s*+(?::|=>?)\s*+(['\"])?")
-# These three read small letters.
+# The next three expressions are matched against lower-case text.
 _BEFORE_CODE = re.compile(rf"(?:errno|winerror|\bbase|{_SECRET}:)\Z")
 _ASSIGNED = re.compile(rf"{_SECRET}[\\'\"`\]]{{0,6}}+\s*+(?:[:=]|%3d)|connection option")
 # `utf-8` is a name. In the names of pods, temporary files and devices, a number has a certain length.

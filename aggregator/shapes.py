@@ -2,7 +2,8 @@
 
 A number may also be joined to a word, as in `/orders/17` and `job_17`.
 
-Equal shapes need not be one error, as `[Errno 5]` and `[Errno 6]` show. The node finds out which values are free.
+Equal shapes need not be one error, as `HTTP 503` and `HTTP 404` show. So the node finds out which values are free,
+which means that they can change without changing the error. See docs/design.md#how-a-storm-stays-cheap.
 Two records are one error if their `Shape.key`, their `Freedom.mask` and their other fields are equal.
 
 Standard library only: the client imports this file.
@@ -14,15 +15,15 @@ from typing import Any, NamedTuple
 
 # Raise it with each change of a rule here. Version 1 has no joined values, and a node confirms no other versions.
 VERSION = 2
-VALUES = 16  # of a record; further ones are part of its text
-TEXT_CHARS = 3_000  # of all messages; a record with more has no values
+VALUES = 16  # A record has at most this many values. Further values count as fixed text.
+TEXT_CHARS = 3_000  # A record whose messages are longer than this in total has no shape.
 TRACE_CHARS = 24_000
 DIGITS = 19
 WORD_CHARS = 40
-INTEGER, DECIMAL, UUID = "n", "d", "u"  # kinds of values; that of a word is its quote
+INTEGER, DECIMAL, UUID = "n", "d", "u"  # The kind of a quoted word is its quotation mark.
 QUOTES = "'\""
-JOINERS = "/_-"  # between a word and its number
-BREAK = "\0"  # before each message
+JOINERS = "/_-"  # These characters can join a number to a word.
+BREAK = "\0"  # This character precedes each message.
 
 _WORD = rf"\w[\w.\-]{{0,{WORD_CHARS - 1}}}+"
 _INTEGER = rf"(?<=[0-9])[0-9]{{0,{DIGITS - 1}}}+"
@@ -35,7 +36,7 @@ _VALUE = re.compile(
     rf"|(?<=[A-Za-z][{JOINERS}].)(?:{_INTEGER}|(?<=/.){_UUID})(?![\w@+=%\-]|[.,:/][0-9])))"
 )
 _INDENTED = re.compile(r"(\n[ \t].*+(?:\n[ \t].*+)*)")
-# Wherever a word with one of these stands, it may name a secret, or decide severity or cause.
+# A quoted word that matches is never free, because it may name a secret, or decide the severity or cause.
 _TELLING = re.compile(
     r"p(?:ass|w|sw|sk|rivate)|cred|token|se(?:cret|ss|ed)|key|auth|cookie|dsn|mnemonic|jwt|swarm|base16|x-amz"
     r"|accesssig|conn|corrupt|notadb|unreach|getaddrinfo|e(?:nospc|io\b|timedout|rror|xception)"

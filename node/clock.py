@@ -13,14 +13,14 @@ from aggregator.steps import Slowly
 
 T = TypeVar("T")
 
-SECONDS = 0.003  # of one slice: far less than others may have to wait
+SECONDS = 0.003  # A slice lasts this long, which is far less than the delay that other clients tolerate.
 # seconds of CPU time that a slice has in any case, because the system may stop the process meanwhile
 LEAST = 0.001
 PAUSE = 0.001  # seconds between two slices; without it, a commit waits for Python's lock after each statement
 WAKE_UP = 0.0002  # seconds in which a waiting thread wakes up
 LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
-SHARE = 0.05  # of the node's time; enough for hundreds of single records a second
-LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
+SHARE = 0.05  # An account is heavy above this share of the time. It allows hundreds of records a second.
+LONGEST_DEBT = 1.0  # An idle account stops being heavy after at most this many seconds.
 NEXT_REQUEST = 0.1  # seconds after an HTTP request in which the node expects another one
 EVERY = 1.0  # seconds between two looks at the delay of the event loop
 KEPT = 60  # seconds for which a delay is shown
@@ -77,14 +77,14 @@ class Slice:
 
 
 class Load:
-    """How much the node computes for each user. A user who takes more than `SHARE` of its time is heavy.
+    """The CPU time that the node spends on each account. An account that takes more than `SHARE` of the time is heavy.
 
-    After a long step, all work for heavy users takes a break, so that no answer waits for two such steps.
+    After a long step, all work for heavy accounts takes a break, so that no answer waits for two such steps.
     """
 
     def __init__(self) -> None:
         self._break_end = self._requests_end = self._last_step = 0.0
-        # by user: when their share has paid for the time that they took
+        # For each account, this is the time at which its CPU usage will have fallen back to `SHARE`.
         self._paid_at: dict[int, float] = {}
 
     def add(self, user: int, seconds: float) -> None:
@@ -101,7 +101,7 @@ class Load:
             await trio.sleep(min(self._last_step, LONG))
 
     def is_heavy(self, user: int) -> bool:
-        """One slice is free."""
+        """An account may exceed its share by one slice before it counts as heavy."""
         return self._paid_at.get(user, 0.0) - time.monotonic() > SECONDS / SHARE
 
     @property

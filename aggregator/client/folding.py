@@ -20,10 +20,10 @@ from aggregator.client.queue import ALONE
 from aggregator.output.stream import Finding
 from aggregator.shapes import TEXT_CHARS, VERSION, Freedom, Shape, read_freedom, read_shape
 
-FLUSH_SECONDS = 10.0  # that reading waits for a busy node; then records go to the spool
-SHAPES = 2_048  # that are remembered; then the idlest is forgotten
-VARIANTS = 16  # errors of one shape that are folded, such as `[Errno 5]` and `[Errno 6]`
-HELD = 512  # records; then all are sent
+FLUSH_SECONDS = 10.0  # Reading waits this long for a busy node. Then records go to the spool.
+SHAPES = 2_048  # Beyond this many shapes, the least recently used shape is evicted.
+VARIANTS = 16  # This many errors of one shape are folded, such as `HTTP 503` and `HTTP 404`.
+HELD = 512  # When this many records are held, all of them are sent.
 
 _NUMBERS = re.compile(
     r"""('[^']{0,200}+'|"[^"]{0,200}+"|\[\w{1,20}+ [0-9]++\])|(?<![\w.\-])[0-9]++(?!\w)"""

@@ -1,7 +1,7 @@
-"""The recent changes of this node, in order. A neighbour reads them behind its cursor, so a round costs what changed.
+"""The recent changes of this node, in order. A neighbour reads only the changes after its cursor.
 
 The log is in memory. When it is full it drops the oldest change, and a neighbour that is further behind compares
-digests. A thing that changes again moves to the end.
+digests. An item that changes again moves to the end of the log.
 """
 
 from collections import OrderedDict

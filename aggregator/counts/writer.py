@@ -1,13 +1,13 @@
-"""Writes the pages of this node, and shares their places among users and services.
+"""Writes the pages of this node, and divides their counters among accounts (`user`) and services.
 
-Each user has room for about 4,000 errors. A storm in one service leaves some of this room to the other services, and
-the last quarter is only for errors that are critical or were seen before. A quarter of the used room becomes free again
-in each window. Much less does if the user's counts need more memory than the fleet has left, and more than a fair
-share of half of it.
+A place holds one tally, the counter of one error. Each account has a quota (`ROOM`) of about 4,000 places. A storm in
+one service leaves part of the quota to the account's other services, and the last quarter is reserved for errors that
+are critical or were seen before. A quarter of the used quota is refilled in each window. The refill is much smaller if
+the account's counts need more memory than the fleet has left, and more than a fair share of half of `MEMORY`.
 
-The pages of a window hold twice that room. A user gets no further place if it has as many as are free. So a storm takes
-about half of the places that others have left. Errors without a place are counted in one tally, which is shown and
-never filed.
+The pages of a window hold twice that quota. An account gets no further place once it has as many places as remain free,
+so a storm takes about half of the places that other accounts have left. Errors without a place are counted in one
+overflow tally, which is shown but never gets an issue. See docs/design.md#how-accounts-share-a-node.
 """
 
 from collections import Counter
@@ -30,17 +30,20 @@ from aggregator.counts.page import (
 from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add
 
 PER_PAGE = 32  # tallies: then a page usually fits one gossip message
-PLACES = PAGES * TALLIES - 1  # of all users in a window; one more is for the overflow
-ROOM = PLACES // 2  # of one user
-RESERVED = ROOM // 4  # of that room, for errors that are critical or were seen before
-URGENT_SHARE = 1.25  # for these errors, a user takes at most so many times the free places
-SERVICE_SHARE = 12  # a service takes at most so many times the room that it leaves to the others
-REFILL = 0.25  # of the used room, in each window
-LEAST_REFILL = 50  # places in each window, so that a user with fewer errors never loses one
+PLACES = PAGES * TALLIES - 1  # All accounts share these places in a window. The overflow has one more.
+ROOM = PLACES // 2  # This is the quota of one account.
+RESERVED = ROOM // 4  # This part of the quota is reserved for critical and known errors.
+# For critical and known errors, an account may take this multiple of the free places.
+URGENT_SHARE = 1.25
+SERVICE_SHARE = 12  # A service may take this multiple of the quota that it leaves to other services.
+REFILL = 0.25  # This share of the used quota is refilled in each window.
+LEAST_REFILL = 50  # Each window refills at least this many places, so fewer errors never overflow.
 MEMORY = 1_280 * 2**20  # bytes for the counts of the fleet
-STEEPNESS = 8  # a user who needs twice the allowed memory gets 1/256 of the refill
-SERVICES = 32  # of one signature and user in a window; further ones are counted together
-MEMBERS = 8  # signatures of one group and user in a window; further ones are counted under the name of the group
+STEEPNESS = 8  # An account that needs twice the allowed memory gets 1/256 of the refill.
+# Beyond this many services per signature, account and window, further services are counted together.
+SERVICES = 32
+# Beyond this many signatures per group, account and window, further signatures count under the group's name.
+MEMBERS = 8
 CRITICAL = limits.SEVERITIES.index("critical")
 OVERFLOW = "o1-"  # begins the name of the tally for errors without room
 OVERFLOW_NAME = OVERFLOW + "0" * 32
@@ -160,7 +163,7 @@ class PageWriter:
 
 
 def _fair_share(supply: float, demands: Iterable[int]) -> float:
-    """The most that one gets, if small demands are met and the large ones share the rest equally."""
+    """The largest share, if small demands are met in full and large demands divide the rest equally."""
     ascending = sorted(demands)
     for met, demand in enumerate(ascending):
         share = supply / (len(ascending) - met)

@@ -46,12 +46,13 @@ from node.store.store import Mark
 
 log = structlog.get_logger("ingest")
 
-ROOM = 512  # errors, answers and clients of one batch: to count and answer them takes a few milliseconds
+# A batch holds this many errors, answers and clients, so that processing it takes only a few milliseconds.
+ROOM = 512
 # seconds for which sessions are remembered, and back to which a record's own time is believed
 MEMORY = 30 * DAY
 PAUSE = 0.002  # seconds between two slices of redaction, unless a record arrives
 GATHER = 0.02  # seconds for which a batch may grow while all its clients have a backlog
-LOOK_UP_BYTES = 512  # of identical repeats take as long as one look-up by shape
+LOOK_UP_BYTES = 512  # One lookup by shape takes as long as reading this many bytes of identical repeats.
 
 REPORTED = 4_096  # signatures that are remembered for `unless_since`; then all are forgotten
 SERVICES = 32  # further ones are counted together
@@ -423,7 +424,7 @@ class Batcher:
                 await batch.done.wait()
 
     async def wait_light_answered(self) -> None:
-        """Return when all users who are not heavy have the answers for which they wait now."""
+        """Return when all accounts that are not heavy (see `Load`) have received their pending answers."""
         await self.wait_answered(lambda client: not self.load.is_heavy(client.user))
 
     async def drain(self) -> None:
@@ -447,7 +448,7 @@ class Batcher:
             await self._commit_batch()
 
     def _can_wait(self) -> bool:
-        """Whether only heavy users wait for the batch, and the node has more of their records at hand."""
+        """Whether only heavy accounts (see `Load`) wait for the batch, and more of their records are buffered."""
         replies = self.batch.replies
         if not replies or self.batch.room <= 0:
             return False

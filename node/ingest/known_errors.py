@@ -1,10 +1,11 @@
 """Errors that were seen before, so that a repeat costs a look-up and an addition.
 
-A `KnownError` is one way in which a user reports an error: the same stack bytes, message, service and so on. Only its
-first record is decoded completely and signed. The user id comes from the kernel, not from the record.
+A `KnownError` is one way in which an account reports an error: the same stack bytes, message, service and so on. Only
+its first record is decoded completely and signed. The account's id comes from the kernel, not from the record.
 
 Local variables differ in each repeat, so the key is made without them. Values in messages may differ, too. When a shape
-has been signed a few times, probes find its free values. Then one `KnownError` takes all records that differ in those.
+(a message without its values) has been signed a few times, probes find the free values, which do not affect the error.
+Then one `KnownError` takes all records that differ only in free values. See docs/design.md#how-a-storm-stays-cheap.
 """
 
 from collections.abc import Hashable, Sequence
@@ -34,12 +35,14 @@ from node.ingest.keys import make_key, make_values_key, shape_of, without_variab
 from node.ingest.messages import Sent
 from node.patterns.naming import Naming
 
-GENERATION = 8192  # errors; as many as a node has room for in a window
-RESERVOIRS = 8192  # of one user
-RELEASES = 32  # of one error in a day, whose first record becomes a sample
-SHAPES = 2048  # of a generation
-FREEDOMS = 4  # of one shape; a look-up tries them one by one
-# A confirmed shape costs five signatures or more. So probes run at these counts, and then seldom.
+GENERATION = 8192  # One generation of the cache holds as many errors as a node can count in a window.
+RESERVOIRS = 8192  # Each account has at most this many reservoirs.
+# The first record of a release becomes a sample, for this many releases per error and day.
+RELEASES = 32
+SHAPES = 2048  # One generation of the cache holds this many shapes.
+# A shape has at most this many sets of free values, because a lookup tries each set in turn.
+FREEDOMS = 4
+# Probing costs five signatures or more. So it runs when a shape has been signed this often, and rarely after that.
 FIRST_PROBES = (4, 32)
 PROBE_EVERY = 256
 
@@ -116,8 +119,9 @@ class Miss(NamedTuple):
     """A record that has to be signed."""
 
     key: Hashable
-    shape: Shape | None = None  # only if it is to be probed
-    shape_keys: Sequence[Hashable] = ()  # of the shape, and of its values under each known freedom
+    shape: Shape | None = None  # It is set only if the record must be probed.
+    # The first key identifies the shape. The other keys add its fixed values, once for each known `Freedom`.
+    shape_keys: Sequence[Hashable] = ()
 
 
 def _check_occurrence(sent: Sent) -> None:
@@ -170,7 +174,7 @@ class KnownErrors:
             return True
 
     def look_up(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError | Miss:
-        """Signs nothing. Of the limits, the caller checks those of `count` and `user`; the others are in the key."""
+        """Never signs. The caller must validate `sent.count` and `sent.user`, because the key omits these fields."""
         stack = bytes(sent.exceptions)
         key = make_key(sent, stack, user)
         known = self._errors.get(key)

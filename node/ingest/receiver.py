@@ -1,11 +1,15 @@
 """The loop that reads from all connections and datagrams, in one task.
 
-A task per connection would cost more than a record does. So one task waits for all sockets. Those that are ready take
-turns, user by user. After a few milliseconds, the other tasks of the node run. Before a heavy user (`Load`) has the
-next turn, the node reads from the other users and answers them.
+All accounts (Unix users) share the node, and a flood from one account must not delay the other accounts. See
+docs/design.md#how-accounts-share-a-node. In this code, `user` is the id of an account.
 
-One user has at most `limits.CONNECTIONS` connections and `HELD_BYTES` of unfinished frames and unread answers. Beyond
-that, connections end with the answer `busy`. A client with a session loses nothing by that.
+A task per connection would cost more than processing a record, so one task waits for all sockets. The accounts with
+ready sockets take turns. After a slice of a few milliseconds, the node's other tasks run. An account that has recently
+used much CPU time is heavy (see `Load`), and all other accounts are light. Before a heavy account gets its next turn,
+the node reads from the light accounts and answers them.
+
+One account has at most `limits.CONNECTIONS` connections, and `HELD_BYTES` of unfinished frames and unread answers.
+Beyond that, the node answers `busy` and disconnects. A client with a session resends its records, and loses nothing.
 """
 
 import contextlib
@@ -41,13 +45,15 @@ from node.store import StoreError
 
 log = structlog.get_logger("ingest")
 
-READ_BYTES = 512 * 1024  # at once; more than a socket holds
-HELD_BYTES = 16 * 1024 * 1024  # of one user; a third of what memory may grow by under overload
+READ_BYTES = 512 * 1024  # One read takes up to this much, which is more than a socket's buffer holds.
+# One account may hold this much, which is a third of the memory growth that is allowed under overload.
+HELD_BYTES = 16 * 1024 * 1024
 PATIENCE = 30.0  # seconds
-SWEEP = 5.0  # seconds between two looks for clients that do not go on
-LONG_ROUND = 0.01  # seconds; most rounds end before
-BREAK_POLL = 0.001  # seconds between two looks for other users while a heavy user waits
-LAST_WORDS = 0.5  # seconds in which a shell can finish its record when the node stops
+SWEEP = 5.0  # The node checks for stalled clients at this interval, in seconds.
+LONG_ROUND = 0.01  # Most rounds take fewer seconds than this.
+# While a heavy account waits, the node polls for light accounts at this interval, in seconds.
+BREAK_POLL = 0.001
+LAST_WORDS = 0.5  # When the node stops, a shell script gets this many seconds to finish its record.
 
 IN = select.EPOLLIN | select.EPOLLRDHUP
 OUT = select.EPOLLOUT
@@ -180,8 +186,8 @@ class Receiver:
         self._slow_datagram: Datagram | None = None  # needs another slice
         self._greeting: list[Connection] = []  # said hello in this round
         self._connections: dict[int, Connection] = {}  # by descriptor
-        self._places: Counter[int] = Counter()  # connections by user
-        self._held: Counter[int] = Counter()  # bytes by user
+        self._places: Counter[int] = Counter()  # connections by account
+        self._held: Counter[int] = Counter()  # bytes by account
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Read until cancelled."""
@@ -213,7 +219,8 @@ class Receiver:
             await trio.lowlevel.checkpoint()
         else:
             await trio.lowlevel.wait_readable(self._epoll.fileno())
-        await self._batcher.wait_room()  # first, so that a user who arrives meanwhile is in this round
+        # Wait before polling, so that an account that arrives meanwhile is served in this round.
+        await self._batcher.wait_room()
         for handle, _ in self._epoll.poll(0):
             connection = self._connections.get(handle)
             self._ready.add(connection.user if connection else -handle, handle)
@@ -245,12 +252,12 @@ class Receiver:
                 return
             handle = self._ready.take()
             if handle == self._stream.socket.fileno():
-                # All users wait in the queue of the listener. So it is never heavy, and takes no time from light users.
+                # All accounts share the listener. So it never counts as heavy, and accepting gets a separate slice.
                 self._accept(Slice())
                 time = Slice()
                 continue
             connection = self._connections.get(handle)
-            # a closed connection may have left its descriptor in the queue, and another user may have it now
+            # A closed connection may have left its descriptor in the queue, and another account may own it now.
             if connection and connection.user == user:
                 self._serve(connection, time)
             elif handle == self._datagrams.socket.fileno():
@@ -384,7 +391,7 @@ class Receiver:
             return
         self._watch(connection, connection.events)
         if connection.paused and not connection.out:
-            # so that few connections hold much
+            # Continue with this connection first, so that few connections hold large buffers.
             self._ready.add(connection.user, connection.handle, first=True)
         held = len(connection.rest) + len(connection.out)
         self._held[connection.user] += held - connection.held
@@ -430,7 +437,7 @@ class Receiver:
 
 
 def _refuse_busy(sock: socket.socket) -> None:
-    """This must be cheap, because the connections of other users wait behind a flood of such ones."""
+    """This must be cheap, because the connections of other accounts wait behind a flood of refused connections."""
     is_json = False
     with contextlib.suppress(OSError):  # the client may have said nothing yet
         is_json = sock.recv(1, socket.MSG_PEEK) == b"{"

@@ -1,12 +1,13 @@
-"""Fetches what one neighbour has and this node lacks.
+"""Fetches what one neighbour has and this node lacks. See docs/design.md#how-neighbours-sync.
 
-A round reads the neighbour's changes behind a cursor. A **repair** finds what the changes cannot tell: after a start,
-after a gap, and now and then while the totals differ. It takes the neighbour's digests once, and works through the
-parts that differ: the shared state, then the windows, newest first, then the current machines. A page brings the proof
-of its machine, so counts do not wait for the many former members of a long invitation.
+A round reads the neighbour's log of changes, starting at a cursor. A **repair** finds the differences that the log does
+not show. It runs after a start, after a gap in the log, and occasionally while the totals differ. It requests the
+neighbour's digests once (a survey), and reads the parts that differ: the shared state, then the windows, newest first,
+then the current machines. Each page is fetched with its author's proof of membership, so the counts do not have to wait
+for the long list of former members.
 
-Two digests may differ for ever, because machines retire on each node by itself, and the neighbour may lack something.
-So a part that was read is not read again until one side has changed it.
+Two digests may differ permanently, because each node retires machines independently, and the neighbour may lack
+something. So a part that was read is not read again until one side has changed it.
 
 A round is a generator. It yields a question and receives the answer, or yields a small batch, which the caller commits
 before it goes on. If the caller closes it early, the next round continues.
@@ -49,12 +50,12 @@ from aggregator.state import BUCKETS, kinds
 from aggregator.state.archive import HOUR, peer_of
 from aggregator.state.patterns import is_automatic
 
-REPAIR_EVERY = 10.0  # seconds at least
-REPAIR_PER_NODE = 0.5  # seconds; the list of a window grows with the fleet
-REPAIR_PER_VERSION = (
-    0.05  # seconds; light nodes have no presence, but their pages lengthen that list, too
-)
-BATCHES = 64  # after so many a repair pauses, so that new changes and other neighbours get their turn
+REPAIR_EVERY = 10.0  # Periodic repairs are at least this many seconds apart.
+REPAIR_PER_NODE = 0.5  # The pause has this many seconds per node, because larger fleets have more pages.
+# Light nodes are not counted as present, so the pause also has at least this many seconds per listed page.
+REPAIR_PER_VERSION = 0.05
+# A repair pauses after this many batches, so that new changes and other neighbours get a turn.
+BATCHES = 64
 
 T = TypeVar("T")
 Steps = Generator[Question | Validated, Answer | None, T]
@@ -81,13 +82,15 @@ class Follower:
         self.is_repairing = False
         self._replica, self._claims, self._neighbour = replica, claims, neighbour
         self._cursor: Cursor | None = None
-        self._has_gap = True  # since the last survey
-        self._is_behind = True  # from a gap to the end of its repair
+        self._has_gap = True  # The log has had a gap since the last survey.
+        self._is_behind = True  # This is true from a gap until its repair ends.
         self._next_repair = float("-inf")
-        self._todo: deque[tuple[Part, Sum]] = deque()  # with the neighbour's sums
-        self._read: dict[Part, tuple[Sum, Sum]] = {}  # its sum, and ours after we read the part
-        self._surveyed: tuple[Totals, Totals] | None = None  # when a survey found nothing to read
-        self._asked: set[str] = set()  # vouchers
+        self._todo: deque[tuple[Part, Sum]] = deque()  # Each part has the neighbour's digest.
+        # These are the neighbour's digest and our digest of each part, as they were after we read the part.
+        self._read: dict[Part, tuple[Sum, Sum]] = {}
+        # These are the totals of both sides when a survey last found nothing to read.
+        self._surveyed: tuple[Totals, Totals] | None = None
+        self._asked: set[str] = set()  # The proofs of these vouchers were already requested.
         self._now = 0.0
         self._batches = self._refusals = 0
         self._listed = 0  # versions in the longest window since the last pause began
@@ -159,7 +162,8 @@ class Follower:
             ours = self._find_sums(scope)
             for part, theirs in parts:
                 self._todo.popleft()
-                if refusals == self._refusals:  # a refusal may end: a clock is set, a ban is lifted
+                # Refused data is read again later, because a clock may be corrected or a ban lifted.
+                if refusals == self._refusals:
                     self._read[part] = theirs, ours.get(part)
 
     def _plan(self, digests: Digests, scope: Scope) -> None:
@@ -272,7 +276,7 @@ class Follower:
         return is_whole
 
     def _take_pages(self, keys: list[PageKey]) -> Steps[set[PageKey]]:
-        """Returns the keys of those that came. An answer may have no room for all."""
+        """Returns the keys of the pages that arrived. One answer may be too small for all pages."""
         roster = self._replica.roster
         peers = sorted({key.origin.peer for key in keys if not is_light(key)})
         unknown = [peer for peer in peers if roster.why_not(peer) or self._lacks_proof(peer)]

@@ -28,7 +28,7 @@ class Progress(NamedTuple):
     reason: Reason | None = None  # None while its issue is open
     # Unix seconds: when it was closed or resolved. It stays after the reopening, and so identifies the return.
     closed_at: float = 0.0
-    is_regression: bool = False  # code that should have the fix has failed
+    is_regression: bool = False  # Code that should have the fix has failed.
     number: int = 0  # of its issue
 
 
@@ -81,7 +81,7 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
 
 
 def promises_end(ending: Ending, evidence: Evidence) -> bool:
-    """Whether the ending promised that what occurs now would stop."""
+    """Whether the error was declared fixed, as opposed to closed automatically. A new outage is never covered."""
     closing = ending.closing
     if evidence.outage_since > ending.at:
         return False
@@ -97,7 +97,7 @@ def last_seen(signatures: Sequence[str], known: Knowledge) -> float:
 
 
 def end_unchanged(ending: Ending, evidence: Evidence) -> Evidence:
-    """Excluded occurrences move the last moment of a tally. That is no return, unless its count has grown too."""
+    """Ignore a later timestamp if the count has not grown, because excluded occurrences also update that timestamp."""
     order, spans = ending.order, list(evidence.spans)
     if not order or not order.counted or not spans:
         return evidence

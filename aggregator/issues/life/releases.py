@@ -14,13 +14,14 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total, UserRelease
 from aggregator.state.closing import Closing
 
-ROLLOUT = 7 * DAY  # seconds after a closing in which old releases may still fail
-RECORDED = 50  # releases of one closing: those that failed last
+# Old releases may still fail for this long after a closing without reopening the issue.
+ROLLOUT = 7 * DAY
+RECORDED = 50  # A closing records at most this many releases, and prefers the latest failures.
 UNNAMED = ""  # stands for occurrences without a release, and for releases that were counted together
 
 
 class Span(NamedTuple):
-    """The occurrences that one user reported in one window, or on one day of the history."""
+    """The occurrences that one account reported in one window, or on one day of the history."""
 
     user: int
     counts: Tally | Total
@@ -65,7 +66,7 @@ def failed_before(spans: Iterable[Span], closed_at: float, window: int) -> tuple
     """The releases that failed in a window that ended before the closing."""
     start, found = closed_at // window * window, dict[UserRelease, None]()
     for span in sorted(spans, key=lambda span: -span.counts.last):
-        # of a day that goes on after the closing, only the first occurrence is known to be earlier
+        # If a span continues after the closing, only its first occurrence is known to precede the closing.
         if span.counts.last < start or (span.counts.first < start and len(span.releases) == 1):
             found |= {(span.user, name): None for name in span.releases if name}
     return tuple(sorted(list(found)[:RECORDED]))

@@ -1,16 +1,20 @@
-"""Whether an error is open, resolved or back. Every node answers from its present counts, as the filer will.
+"""Decides whether an error is open, resolved or has returned. See docs/design.md#when-an-error-counts-as-returned.
 
-| it was | and returns with |
+Every node computes the answer from its current counts, in the same way as the filer. An old release is a release that
+had already failed before the closing. The grace period is `filing.closing_grace`.
+
+| the error was | and returns with |
 |---|---|
 | resolved without an issue, or closed automatically | its next occurrence |
-| closed as fixed | a new release after the grace, or an old one after a week |
+| closed as fixed | a new release after the grace period, or an old release after a week |
 | resolved with an issue | the same, or at once with a release that had not failed before |
 | declined | nothing |
-| an outage | the next outage, or any occurrence after the grace |
+| an outage | the next outage, or any occurrence after the grace period |
 | a CI failure or a late job | a later run that fails, or the next miss |
 
-An ending also holds after a change of repository. But there the error returns like a new one, and is no regression.
-An error that has not occurred since needs no disk.
+An ending is the closing of an issue, or an order from `aggregator resolve`. It still applies after the error is routed
+to another repository, but there the error returns as a new error and not as a regression. Judging an error that has
+not occurred since its ending needs no disk access.
 """
 
 from aggregator.counts.facets import Excluding
@@ -46,7 +50,7 @@ def find_progress(
 ) -> Progress:
     """The progress of a canonical group. For an error that an outage covers, ask about the outage. Mutes are ignored.
 
-    `grace`: `filing.closing_grace`. `window`: the length of one. Both are seconds.
+    `grace`: `filing.closing_grace`. `window`: the length of a counting window. Both are in seconds.
     """
     return finish(judge_progress(group, repository, known, policy, grace, window))
 
@@ -153,7 +157,7 @@ def _judge_ending(
 
 
 def select_returning(group: str, repository: str, shared: SharedState, policy: Policy) -> ServiceFilter:
-    """Excluded occurrences reopen no issue. But they do bring an error without one back to the list."""
+    """Excluded occurrences reopen no issue. But they do bring an error without an issue back to the list."""
     if filed_number(group, repository, shared) or not find_kind(shared, group).has_own_counts:
         return counted_in(repository, shared, policy)
     return policy.routed_to(repository)

@@ -8,9 +8,9 @@ T = TypeVar("T")
 
 
 class FairQueue(Generic[T]):
-    """A queue in which users take turns, so a user with a thousand entries delays another user by one.
+    """A queue in which accounts take turns, so an account with a thousand entries delays another account by one entry.
 
-    The entries of one user stay in order. An entry that already waits is not added again.
+    The entries of one account stay in order. An entry that already waits is not added again.
     """
 
     def __init__(self) -> None:
@@ -20,14 +20,14 @@ class FairQueue(Generic[T]):
         return bool(self._users)
 
     def add(self, user: int, entry: T, *, first: bool = False) -> None:
-        """`first`: before everything else of this user."""
+        """`first`: before everything else of this account."""
         entries = self._users.setdefault(user, OrderedDict())
         entries[entry] = None
         if first:
             entries.move_to_end(entry, last=False)
 
     def postpone(self, is_chosen: Callable[[int], bool]) -> None:
-        """Let all other users go before the chosen ones."""
+        """Let all other accounts go before the chosen accounts."""
         for user in list(filter(is_chosen, self._users)):
             self._users[user] = self._users.pop(user)
 

@@ -1,10 +1,8 @@
-"""`make bench`: prints the table of docs/performance.md. Each figure stands beside its reference from the same run."""
+"""`make bench`: prints the table of docs/performance.md. Each figure is compared with a baseline from the same run."""
 
 import argparse
 import os
 import platform
-import shutil
-import subprocess
 import tempfile
 from pathlib import Path
 from statistics import mean, median
@@ -14,26 +12,31 @@ from tests.benchmarks.cpu import cpu, cpu_at_rest
 from tests.benchmarks.fleet_idle import idle_fleet
 from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
 from tests.benchmarks.loads import SMALL, WIDE, distinct, stream
-from tests.fleet.harness import ROOT, DaemonProcess
+from tests.fleet.harness import DaemonProcess
 
-REFERENCE = "125679bd"  # a release that signs every message with new values
 STORM = 100_000  # occurrences
-SLOW_STORM = 4_000  # for the reference
+UNFOLDED_STORM = 10_000  # The baseline of `follow` is slower, so it gets fewer occurrences.
 SDK_EVENTS, SDK_BURST = 1_600, 4_000
-LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # with the goal against rsyslog
-NEW_ERRORS = 2_000  # so few that the node keeps a sample of each
+LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # The last value is the goal.
+NEW_ERRORS = 2_000  # These are so few that the node stores an occurrence of each error.
 IDLE_SECONDS = 30.0
-COLUMNS = "| {:<28} | {:>9} | {:>9} | {:>5} | {:<13} |"
+COLUMNS = "| {:<33} | {:>9} | {:<22} | {:>9} | {:>5} | {:<11} |"
 
 
 def show(*cells: str) -> None:
     print(COLUMNS.format(*cells), flush=True)
 
 
-def compare(name: str, ours: list[float], theirs: list[float], unit: str, goal: str) -> None:
+def show_alone(name: str, figure: str, goal: str = "") -> None:
+    show(name, figure, "", "", "", goal)
+
+
+def compare(
+    name: str, ours: list[float], baseline: str, theirs: list[float], unit: str, goal: str = ""
+) -> None:
     a, b = median(ours), median(theirs)
-    figures = [f"{each:,.{1 if each < 100 else 0}f}{unit}" for each in (a, b)]
-    show(name, *figures, f"{a / b:.2f}", goal)
+    first, second = (f"{each:,.{1 if each < 100 else 0}f}{unit}" for each in (a, b))
+    show(name, first, baseline, second, f"{a / b:.2f}", goal)
 
 
 def measure_socket(rounds: int) -> str:
@@ -44,24 +47,19 @@ def measure_socket(rounds: int) -> str:
         varied.append(storm.cost_at_socket(STORM))
         paths.append(storm.cost_at_socket(STORM, in_paths=True))
         without.append(storm.cost_at_socket(STORM, settings=occurrences.OFF))
-    compare("storm at socket, identical", varied, identical, " µs", "5 or less")
-    compare("storm with paths, storm", paths, varied, " µs", "3 or less")
-    compare("storm, no occurrences", varied, without, " µs", "1.2 or less")
+    name = "CPU per repeat, values vary"
+    compare(name, varied, "identical messages", identical, " µs", "5 or less")
+    compare(name, varied, "storing no occurrences", without, " µs", "1.2 or less")
+    compare("CPU per repeat, paths vary", paths, "varying values", varied, " µs", "3 or less")
     return ""
 
 
 def measure_follow(rounds: int) -> str:
-    command = ["git", "archive", REFERENCE, "aggregator", "node"]
-    archive = shutil.which("git") and subprocess.run(command, cwd=ROOT, capture_output=True).stdout
-    if not archive:
-        return f"The comparison with {REFERENCE} needs a clone with its history."
-    ours, theirs = [], []
-    with tempfile.TemporaryDirectory() as directory:
-        subprocess.run(["tar", "x"], cwd=directory, input=archive, check=True)
-        for _ in range(rounds):
-            theirs.append(storm.cost_with_follow(SLOW_STORM, Path(directory)))
-            ours.append(storm.cost_with_follow(STORM))
-    compare(f"storm in follow, {REFERENCE}", ours, theirs, " µs", "0.1 or less")
+    folded, unfolded = [], []
+    for _ in range(rounds):
+        unfolded.append(storm.cost_with_follow(UNFOLDED_STORM, is_folding=False))
+        folded.append(storm.cost_with_follow(STORM))
+    compare("CPU per log line in follow", folded, "sending every line", unfolded, " µs")
     return ""
 
 
@@ -74,18 +72,21 @@ def measure_sentry(rounds: int) -> str:
         ),
         strict=True,
     )
-    compare("SDK event, only decoding", ours, least, " µs", "3 or less")
-    compare("SDK event, no occurrences", ours, without, " µs", "1.2 or less")
-    compare("SDK burst counted, sent", [sdk_port.count_burst(SDK_BURST)], [SDK_BURST], "", "1")
+    compare("CPU per Sentry event", ours, "only decoding it", least, " µs", "3 or less")
+    compare("CPU per Sentry event", ours, "storing no occurrences", without, " µs", "1.2 or less")
+    counted = sdk_port.count_burst(SDK_BURST)
+    compare("Sentry events counted in a burst", [counted], "events sent", [SDK_BURST], "", "1")
     return ""
 
 
 def measure_occurrences(_rounds: int) -> str:
     largest, *_ = occurrences.fill_and_search(16 * 2**20, times=10)
-    compare("file of occurrences, room", [largest / 2**20], [16], " MiB", "1 or less")
+    compare(
+        "peak size of occurrences.db", [largest / 2**20], "its size limit", [16], " MiB", "1 or less"
+    )
     _, by_id, by_tag = occurrences.fill_and_search(256 * 2**20, times=1)
-    show("full file, search by id", f"{by_id:.3f} s", "", "", "0.3 or less")
-    show("full file, search by tag", f"{by_tag:.3f} s", "", "", "")
+    show_alone("CPU per occurrence search, by id", f"{by_id:.3f} s", "0.3 or less")
+    show_alone("CPU per occurrence search, by tag", f"{by_tag:.3f} s")
     return ""
 
 
@@ -96,7 +97,7 @@ def measure_ingest(rounds: int) -> str:
     the node and checks the count in its database.
     """
     missing = rsyslog.find_missing()
-    for name, like, records, goal in LOADS:
+    for size, like, records, goal in LOADS:
         data = stream(like, records)
         node, ceiling, syslog = [], [], []
         for _ in range(rounds):
@@ -104,14 +105,15 @@ def measure_ingest(rounds: int) -> str:
             node.append(against_node(data, records))
             if not missing:
                 syslog.append(rsyslog.against_rsyslog(len(data) // records, records))
-        compare(f"ingest of {name}, ceiling", node, ceiling, "/s", "0.6 or more")
+        name = f"throughput, {size} records"
+        compare(name, node, "a minimal receiver", ceiling, "/s", "0.6 or more")
         if syslog:
-            compare(f"ingest of {name}, rsyslog", node, syslog, "/s", f"{goal} or more")
+            compare(name, node, "rsyslog", syslog, "/s", f"{goal} or more")
     return missing and f"The comparison with rsyslog needs {missing}."
 
 
 def cost_of_new_error() -> tuple[float, float]:
-    """Microseconds of CPU time until the acknowledgement, and until the sample is stored, too."""
+    """Microseconds of CPU time until the acknowledgement, and until the occurrence is stored, too."""
     with tempfile.TemporaryDirectory() as directory, DaemonProcess(Path(directory)) as node:
         pipelined(node.socket, stream(SMALL, 20), 20, hello=True)  # this compiles the expressions
         data, began = distinct(NEW_ERRORS), cpu_at_rest(node)
@@ -123,15 +125,15 @@ def cost_of_new_error() -> tuple[float, float]:
 
 def measure_new_errors(rounds: int) -> str:
     costs = [cost_of_new_error() for _ in range(rounds)]
-    for index, name in enumerate(("new error, acknowledged", "new error, with its sample")):
-        show(name, f"{median(each[index] for each in costs):,.0f} µs", "", "", "")
+    for index, name in enumerate(("CPU to acknowledge a new error", "CPU to also store its occurrence")):
+        show_alone(name, f"{median(each[index] for each in costs):,.0f} µs")
     return ""
 
 
 def measure_idle(_rounds: int) -> str:
     found = idle_fleet(3, IDLE_SECONDS)
-    show("idle node, memory", f"{mean(found['memory_mib']):.1f} MiB", "", "", "90 or less")
-    show("idle node, CPU", f"{found['cpu_percent_mean']:.2f} %", "", "", "0.7 or less")
+    show_alone("memory when idle", f"{mean(found['memory_mib']):.1f} MiB", "90 or less")
+    show_alone("share of a core when idle", f"{found['cpu_percent_mean']:.2f} %", "0.7 or less")
     return ""
 
 
@@ -153,8 +155,8 @@ def main() -> None:
     given = parser.parse_args()
     machine = f"{os.cpu_count()} cores ({platform.machine()}), Python {platform.python_version()}"
     print(f"{machine}, load {os.getloadavg()[0]:.1f}. The method is in docs/performance.md.\n")
-    show("figure", "node", "reference", "ratio", "goal")
-    print(COLUMNS.format(*"-----").replace(" ", "-"))
+    show("measurement", "node", "compared with", "baseline", "ratio", "goal")
+    print(COLUMNS.format(*"------").replace(" ", "-"))
     notes = [measure(given.rounds) for name, measure in PARTS.items() if given.only in (None, name)]
     for note in filter(None, notes):
         print(f"\n{note}")

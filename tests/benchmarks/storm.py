@@ -72,6 +72,14 @@ HARMLESS = (
 )
 SYLLABLES = ("an", "bel", "cor", "da", "el", "fi", "gus", "han", "is", "jo", "ka", "lin", "mar", "no")
 WARM_UP = 10 * len(MESSAGES)  # occurrences
+# This program is `aggregator` without folding. It ignores the node's confirmations, so `follow` sends every line.
+WITHOUT_FOLDING = """
+import runpy
+from unittest.mock import patch
+
+with patch("aggregator.client.folding.read_freedom", return_value=None):
+    runpy.run_module("aggregator", run_name="__main__")
+"""
 
 
 class Occurrence(NamedTuple):
@@ -119,13 +127,11 @@ def as_log(storm: list[Occurrence]) -> bytes:
 
 
 @contextmanager
-def counting(
-    storm: list[Occurrence], source: Path = ROOT, settings: str = ""
-) -> Iterator[DaemonProcess]:
-    """A node from the code in `source`. At the end, it must have `storm` on its disk."""
+def counting(storm: list[Occurrence], settings: str = "") -> Iterator[DaemonProcess]:
+    """Run a node. At the end, it must have the exact counts of `storm` on its disk."""
     with (
         tempfile.TemporaryDirectory() as directory,
-        DaemonProcess(Path(directory), settings, {"PYTHONPATH": str(source)}) as node,
+        DaemonProcess(Path(directory), settings, {"PYTHONPATH": str(ROOT)}) as node,
     ):
         yield node
         node.kill()
@@ -151,16 +157,17 @@ def cost_at_socket(
         return (cpu_at_rest(node) - began) / count * 1e6
 
 
-def cost_with_follow(count: int, source: Path = ROOT) -> float:
+def cost_with_follow(count: int, is_folding: bool = True) -> float:
     """The CPU time of `follow` and the node for one occurrence, in microseconds."""
     storm = make_storm(count)
+    program = ("-m", "aggregator") if is_folding else ("-c", WITHOUT_FOLDING)
     with (
-        counting(storm, source) as node,
+        counting(storm) as node,
         subprocess.Popen(
-            [sys.executable, "-m", "aggregator", "follow", "--service", "shop"],
+            [sys.executable, *program, "follow", "--service", "shop"],
             stdin=subprocess.PIPE,
-            cwd=source,
-            env=environment(node.directory, PYTHONPATH=str(source)),
+            cwd=ROOT,
+            env=environment(node.directory, PYTHONPATH=str(ROOT)),
         ) as follow,
     ):
         assert follow.stdin

@@ -9,13 +9,11 @@ import textwrap
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from aggregator.__main__ import HELP, USAGE
-from aggregator.client import follow
-from node.cli.app import make_parser
+from node.cli.app import make_full_parser
 
 COMMON = ("--help", "--config", "--socket", "--json", "--watch")
 CONVENTIONS = (
-    "`--config` and `--socket` may stand before or after the name of a command. For `exec` and `follow`, put them "
+    "`--config` and `--socket` may come before or after the name of a command. For `exec` and `follow`, put them "
     "before the name. A command accepts `--json` and `--watch` if its usage shows them.",
     "The exit code is 0 for success, 1 for a problem, 2 for invalid usage, and 3 if no node answers, "
     "unless the description of a command says otherwise.",
@@ -32,20 +30,10 @@ class Command(NamedTuple):
 
 def list_commands() -> list[Command]:
     """`aggregator` itself, with the common options, and then all commands in alphabetical order."""
-    parser = make_parser()
-    parser.commands.update(exec=_make_exec_parser(), follow=follow.make_parser())
+    parser = make_full_parser()
     root, *commands = _walk(parser, "aggregator")
     common = [each for each in parser.commands["status"]._actions if _is_common(each)]
     return [root._replace(arguments=root.arguments | _explain(common)), *commands]
-
-
-def _make_exec_parser() -> argparse.ArgumentParser:
-    """`exec` starts faster without argparse, so its options are read from its help."""
-    _, description, *_ = HELP.split("\n\n")
-    parser = argparse.ArgumentParser("aggregator exec", USAGE.removeprefix("usage: "), description)
-    for name, value, text in re.findall(r"(?m)^  (--\S+) (\S+) +(.*(?:\n   .*)*)", HELP):
-        parser.add_argument(name, metavar=value, help=" ".join(text.split()))
-    return parser
 
 
 def _walk(parser: argparse.ArgumentParser, name: str, aliases: str = "") -> Iterator[Command]:
@@ -57,12 +45,13 @@ def _walk(parser: argparse.ArgumentParser, name: str, aliases: str = "") -> Iter
     actions.sort(key=lambda each: (bool(each.option_strings), _is_common(each)))
     text = parser.description or ""
     paragraphs = [text[0].upper() + text[1:].removesuffix(".") + "."]
-    paragraphs += [] if children else (parser.epilog or "").split("\n\n")
+    # An indented line is a command to copy.
+    paragraphs += re.sub(r"\n    (.*)", r" `\1`", parser.epilog or "").split("\n\n")
     paragraphs += [aliases and f"Another name for this command is `{aliases}`."]
     yield Command(
         name,
         _write_usage(parser, name, actions),
-        list(filter(None, paragraphs)),
+        [each.strip() for each in paragraphs if each],
         _explain([each for each in actions if not _is_common(each)]),
         {first: each.description or "" for each, (first, *_) in children},
     )
@@ -93,7 +82,11 @@ def _write_usage(parser: argparse.ArgumentParser, name: str, actions: list[argpa
     if parser.usage:
         lines = (parser.usage % {"prog": name}).splitlines()
         added = "".join(f" {each}" for each in words if each in ("[--json]", "[--watch]"))
-        return "\n".join(line.strip() + added for line in lines)
+        return "\n".join(_wrap(line.strip() + added) for line in lines)
+    return _wrap(" ".join([name, *words]))
+
+
+def _wrap(usage: str) -> str:
     # A no-break space keeps an option and its value on one line.
-    line = " ".join([name, *(each.replace(" ", "\xa0") for each in words)])
+    line = re.sub(r" (?![-\[])", "\xa0", usage)
     return textwrap.fill(line, 72, subsequent_indent="    ", break_on_hyphens=False).replace("\xa0", " ")

@@ -5,10 +5,11 @@ the verb runs, so that a query is quick, and help needs only the standard librar
 """
 
 import argparse
+import re
 import sys
 from importlib import import_module
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
 from aggregator import __version__, limits
 from aggregator.upgrade.names import serve_old_names
@@ -24,6 +25,18 @@ from node.upgrade.commands import current_arguments, explain_retired
 JSON_LINES = (
     "an error's name from `aggregator errors` (default: read errors as JSON lines from standard input)"
 )
+
+_COMPLETION = """\
+If you installed the .deb or ran `make install`, completion already works in a
+new shell; bash needs the package bash-completion. Otherwise, add one line to
+your shell's startup file.
+
+In ~/.bashrc:
+    eval "$(aggregator completion bash)"
+
+In ~/.zshrc, after compinit:
+    eval "$(aggregator completion zsh)"
+"""
 
 
 def parse_uses(given: str) -> int:
@@ -67,6 +80,30 @@ def make_parser() -> Verb:
         default=[],
     )
     verb.add_argument("--all", "-a", dest="every", action="store_true", help="list all commands")
+    verb = verbs.add_bare(
+        "completion", "completion.completion", "print a script for tab completion in bash or zsh"
+    )
+    verb.text("shell", "bash or zsh", metavar="SHELL", choices=("bash", "zsh"))
+    verb.formatter_class = argparse.RawDescriptionHelpFormatter
+    verb.epilog = _COMPLETION
+    return parser
+
+
+def make_full_parser() -> Verb:
+    """The parser with the options of `exec` and `follow`, which parse their own. Use it to describe, not to parse."""
+    from aggregator.__main__ import HELP
+    from aggregator.client import follow
+
+    # `exec` starts faster without argparse, so only its help lists its options.
+    parser = make_parser()
+    usage, description, *_ = HELP.removeprefix("usage: ").split("\n\n")
+    execute = Verb("aggregator exec", usage, description)
+    for name, value, text in re.findall(r"(?m)^  (--\S+) (\S+) +(.*(?:\n   .*)*)", HELP):
+        execute.text(name, " ".join(text.split()), metavar=value)
+    execute.text(
+        "command", "the command to run, with its arguments", metavar="CMD", nargs=argparse.REMAINDER
+    )
+    parser.commands.update(exec=execute, follow=cast("Verb", follow.make_parser()))
     return parser
 
 

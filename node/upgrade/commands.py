@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 PLACES = ("--config", "--socket")  # these options may precede the command, and take a value
-COMPLETION = "`aggregator --help` lists the commands"
+COMPLETION = "see `aggregator help completion`"
 RETIRED = {
     "demo": "run `make demo` in a clone of the repository",
     "rotate-key --grace": "the old key works for one more hour; a machine that misses it needs `aggregator invite`",

@@ -107,6 +107,7 @@ def test_without_an_extra_errors_are_reported_and_other_commands_name_their_extr
     wanted = {
         "init": "node",
         "ci": "node",
+        "completion bash": "node",
         "errors mcp": "node",
         "ci analyze -": "ci",
         "--config mcp ci --json report --run 1": "ci",

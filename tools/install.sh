@@ -2,7 +2,7 @@
 # Put the node onto a machine, or take it off again. Every path below is what the machine will see; DESTDIR, for who
 # makes a package, is only where the files are put now.
 # Usage: install.sh install|files|uninstall     environment: PYTHON, PREFIX (/usr/local), DESTDIR, WHEELS
-#   install    the program in a virtual environment of its own, and the files
+#   install    the program in a virtual environment of its own, its completion scripts and man page, and the files
 #   files      only the units, the sample configuration, docs, alerts
 #   uninstall  all of that; state and configuration stay
 set -eu
@@ -20,6 +20,11 @@ config=/etc/error-aggregator/config.toml
 case $prefix in /usr | /usr/local) lib=$prefix/lib ;; *) lib=/etc ;; esac
 units=$lib/systemd/system
 user_units=$lib/systemd/user
+man_page=$prefix/share/man/man1/aggregator.1.gz
+bash_completion=$prefix/share/bash-completion/completions/aggregator
+# Debian's zsh searches vendor-completions below /usr, and site-functions only below /usr/local.
+zsh_completion=$prefix/share/zsh/site-functions/_aggregator
+if [ "$prefix" = /usr ] && [ -e /etc/debian_version ]; then zsh_completion=/usr/share/zsh/vendor-completions/_aggregator; fi
 SERVICES="error-aggregator.service error-aggregator.socket error-aggregator-datagram.socket"
 WEB=error-aggregator-web.service
 SENTRY=error-aggregator-sentry.socket
@@ -41,9 +46,20 @@ program() {
     new=$dest$home.new
     rm -rf "$new"
     sh tools/venv.sh "$python" "$new" --no-compile
+    shell_files "$new/bin/python"
     settle "$new"
     replace_program "$new"
     ln -sf ../lib/error-aggregator/bin/aggregator "$dest$bin/aggregator"
+}
+
+shell_files() { # The Python in $1 generates the completion scripts and the man page.
+    "$1" -B -m aggregator completion bash >"$work/bash"
+    "$1" -B -m aggregator completion zsh >"$work/zsh"
+    "$1" -B -m tools.man_page "$docs" >"$work/man"
+    gzip -9n "$work/man"
+    put "$work/bash" "$bash_completion"
+    put "$work/zsh" "$zsh_completion"
+    put "$work/man.gz" "$man_page"
 }
 
 replace_program() {
@@ -135,6 +151,7 @@ uninstall() {
     fi
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
+    rm -f "$dest$bash_completion" "$dest$zsh_completion" "$dest$man_page"
     rm -f "$dest$user_units/error-aggregator.service" "$dest$user_units/error-aggregator.socket"
     rm -f "$dest$units/$FAILED" "$dest$user_units/$FAILED" "$dest$units/$WATCHER" "$dest$user_units/$WATCHER"
     for each in "$dest"/etc/systemd/system/*.d/error-aggregator-failed.conf; do # from `aggregator units enable`

@@ -1,5 +1,6 @@
 """`make install` into a folder: the program runs from there, refers only to its final place, and can be removed."""
 
+import gzip
 import os
 import subprocess
 import sys
@@ -58,6 +59,12 @@ def test_installation_runs_can_be_replaced_and_keeps_state_and_configuration(tmp
     make("install", root)
     assert (root / "usr/local/bin/aggregator").read_text().startswith(f"#!/{HOME}/bin/python\n")
     assert mentions(root, str(root)) == []
+    share = root / "usr/local/share"
+    assert "--until-release" in (share / "bash-completion/completions/aggregator").read_text()
+    assert (share / "zsh/site-functions/_aggregator").read_text().startswith("#compdef aggregator\n")
+    assert gzip.decompress((share / "man/man1/aggregator.1.gz").read_bytes()).startswith(
+        b".TH AGGREGATOR 1"
+    )
     (root / "etc/error-aggregator/config.toml").write_text("# mine\n")
     (tmp_path / "node").mkdir()
     node = InstalledNode(tmp_path / "node", root)

@@ -23,7 +23,7 @@ FEATURES = {
     "rules": "rules",
     "chats": "the names of chats",
     "resolve": "orders to resolve an error",
-    "erase": "orders to erase samples",
+    "erase": "orders to erase occurrences",
     "verdicts": "outages of CI, and the newer rules for flaky and broken tests",
     "rounds": "further rounds on a draft, approvals of a diff, and reverts",
     "occurrences": "searches for single occurrences",

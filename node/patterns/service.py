@@ -214,7 +214,9 @@ class PatternService(Naming):
                 _, statement = yield from read_statement(decode(record or b""), sample.service)
             except Exception as error:  # one sample must not end the node
                 log.debug(
-                    "could not read a sample", signature=sample.signature, reason=type(error).__name__
+                    "could not read an occurrence",
+                    signature=sample.signature,
+                    reason=type(error).__name__,
                 )
                 continue
             if statement.signature != sample.signature:  # as on a machine that keeps no stack traces

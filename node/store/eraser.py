@@ -121,7 +121,7 @@ class Eraser:
         await self._store.maintain(empty_log)
         await self._store.commit([put_value(UNFINISHED, False)])
         self._finished = self._rewritten
-        log.info("erased samples have left the files of this machine")
+        log.info("erased occurrences have left the files of this machine")
 
     async def _delete_samples(self) -> None:
         if self._deleted == (current := self._round):
@@ -171,7 +171,9 @@ class Eraser:
                 path.unlink(missing_ok=True)
             except OSError as error:
                 raise explain(error, path) from None
-            log.warning("deleted a copy from an upgrade", place=str(path), reason="samples were erased")
+            log.warning(
+                "deleted a copy from an upgrade", place=str(path), reason="occurrences were erased"
+            )
 
 
 def _find_erased(db: Connection, erasures: Erasures, now: float) -> dict[str, str]:

@@ -14,6 +14,7 @@ import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from sqlite3 import Connection, Error
 from typing import Any, NamedTuple, TypeVar
@@ -322,6 +323,17 @@ def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
     """(id, record) of five samples of a signature: the lowest user id first, then the newest."""
     query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY user, day DESC, slot LIMIT 5"
     return db.execute(query, (signature,)).fetchall()
+
+
+def read_newest_samples(db: Connection, signatures: Iterable[str], most: int) -> list[Sample]:
+    ids = (name for signature in signatures for name, _ in newest_samples(db, signature))
+    return [sample for name in islice(ids, most) if (sample := read_sample(db, name))]
+
+
+def read_samples_by_prefix(db: Connection, prefix: str) -> list[Sample]:
+    """The samples whose ids begin with these hex digits."""
+    rows = db.execute("SELECT * FROM samples WHERE id GLOB ?", (f"{prefix}*",))
+    return [Sample(Origin(*row[:2]), *row[2:9]) for row in rows]
 
 
 def samples_to_remove(db: Connection, most: int, size: int) -> list[str]:

@@ -108,6 +108,7 @@ def error(node: Client, request: Request) -> View:
         after=query["after"],
         limit=OCCURRENCES,
         nearby=not (query["text"] or query["all"]),
+        samples=True,
     )
     try:
         detail = node.show(request.path_params["name"], listed, brief=True)
@@ -121,8 +122,8 @@ def error(node: Client, request: Request) -> View:
         return problem(404, "This error cannot be shown", f"Counts are kept for {KEPT_MONTHS} months.")
     rows = sorted(detail.errors, key=lambda row: (-row.count, -row.total))
     members = [row for row in rows if detail.pattern and row.signature != detail.pattern.name]
-    samples = paging(request, "sample", len(detail.records), 1)
-    shown = detail.records[samples.rows]
+    # Links from earlier releases choose a record with `sample`.
+    shown = detail.records[paging(request, "sample", len(detail.records), 1).rows]
     record = msgspec.convert(shown[0], ErrorRecord) if shown else None
     is_whole = "whole" in request.query_params
     row = heading_row(rows, detail.pattern, detail.title, detail.lifetime)
@@ -134,7 +135,6 @@ def error(node: Client, request: Request) -> View:
         "members": members,
         "member_pages": paging(request, "members", len(members), MEMBERS),
         "pulls": [each for each in node.pulls() if each.group in (detail.group, *detail.joined)],
-        "samples": samples,
         "record": record,
         "stack": stack_of(record, is_whole) if record else [],
         "split_frame": record and partial(split_frame, language=language_of(record)),

@@ -15,6 +15,7 @@ from aggregator.search.keys import Keys, read_keys
 from aggregator.state import machine_name
 from aggregator.text import rfc3339
 from node.api.errors.index import UnknownNameError
+from node.api.errors.samples import add_samples, open_sample
 from node.api.schemas.occurrences import OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
 from node.api.services import CommonServices, Services
 from node.api.words.occurrences import reach_text
@@ -62,6 +63,8 @@ class OccurrenceFinder:
         if not names:
             return OccurrenceList()
         found, reach = await self.ask(question, everywhere=not wanted.nearby)
+        if wanted.samples:
+            found = await add_samples(self._services, question, found)
         matching, kept = found.count(names)
         has_more = len(found.headings) == question.rows and matching > limit
         return OccurrenceList(
@@ -79,15 +82,17 @@ class OccurrenceFinder:
         """Raises `UnknownNameError`."""
         found, reach = await self._ask_here(Question(opened=id)), Reach()
         if not found.body:
+            found = await open_sample(self._services, id)
+        if not found.body:
             found, reach = await self.ask(Question(opened=id), everywhere=everywhere)
         with suppress(BadRecord):
             if found.headings:
                 return Opened(row_of(found.headings[0]), *read_body(found.body))
         why = (
             reach_text(reach)
-            or "Occurrences stay for seven days, unless they are erased or room runs out."
+            or "Most occurrences are deleted after seven days, or earlier if space runs out."
         )
-        raise UnknownNameError(f"no machine within reach has the occurrence {name_id(id)}. {why}")
+        raise UnknownNameError(f"no reachable machine has the occurrence {name_id(id)}. {why}")
 
     async def find_record(self, signatures: Sequence[str], release: str) -> ErrorRecord | None:
         """The newest one of a release that this node or a neighbour has."""

@@ -52,7 +52,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
             *([kept.trouble] if (kept := services.occurrences) and kept.trouble else []),
             *([sentry.trouble] if sentry and sentry.trouble else []),
             *(
-                [f"erased samples are still in the files of this machine. {unfinished}"]
+                [f"erased occurrences are still in the files of this machine. {unfinished}"]
                 if unfinished
                 else []
             ),

@@ -17,6 +17,7 @@ class OccurrenceFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=
     after: str = ""
     limit: Annotated[int, msgspec.Meta(ge=1, le=ROWS)] = ROWS
     nearby: bool = False  # ask only the neighbours
+    samples: bool = False  # also list the newest samples, which outlive the occurrences
 
 
 class OccurrenceRow(msgspec.Struct, frozen=True, kw_only=True):

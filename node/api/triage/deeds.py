@@ -29,7 +29,7 @@ WORDS = {
     "revert": "revert requested",
     "approve": "fix approved",
     "reset": "search for a fix restarted",
-    "erase": "samples erased",
+    "erase": "occurrences erased",
     "close": "issue {} closed",
     "decline": "issue {} closed as not planned",
     "expire": "issue {} closed automatically",

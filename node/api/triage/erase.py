@@ -45,7 +45,7 @@ async def erase(services: Services, request: EraseRequest, user: str = "") -> Er
         ErrorIndex(services),
     )
     if eraser is None:
-        raise BadRequestError("this node was started without the service that erases samples")
+        raise BadRequestError("this node was started without the service that erases occurrences")
     extent = await run_in_slices(_find_extent(request, index))
     dates = await context.store.read(partial(_read_dates, scopes=extent.scopes))
     if request.service and not (extent.signatures or dates):

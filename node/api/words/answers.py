@@ -233,7 +233,10 @@ def issues_text(status: Status) -> str:
         return f"off; to create them: {TURN_ON}"
     if status.filing.candidates and not status.settled:
         return "on; looking for other machines first, which takes up to two minutes"
-    return "on, but no machine can create them; to see why: aggregator leader"
+    why_not = (
+        "" if filing.trouble else "; to see why: aggregator leader"
+    )  # `problems_in` names the trouble.
+    return f"on, but no machine can create them{why_not}"
 
 
 def count_text(count: int, at_least: bool) -> str:

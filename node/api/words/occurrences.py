@@ -4,9 +4,7 @@ from aggregator.text import join_with_and, plural
 from node.api.schemas.errors import ErrorRow
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 
-NONE_KEPT = (
-    "No occurrence is kept. They stay for seven days, unless they are erased or `occurrences.size` is 0."
-)
+NONE_KEPT = "No occurrences of this error are stored. They may have expired, or been erased."
 
 
 def kept_text(row: ErrorRow) -> str:

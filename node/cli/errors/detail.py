@@ -12,6 +12,7 @@ from node.api.schemas.errors import (
     Lifetime,
     Series,
 )
+from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import PatternRow
 from node.api.words.answers import (
     NAME,
@@ -36,6 +37,7 @@ from node.cli.tables import BOLD, fields, paint, table, wrap_fields
 
 MEMBERS = 10  # of a pattern that `show` prints
 LOG_LINES = 10  # that `show` prints
+_OCCURRENCES = 5  # `show` lists this many of the newest occurrences.
 
 
 def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]:
@@ -70,7 +72,10 @@ def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
         error_markdown,  # slow to import, and the other commands do without
     )
 
-    return Answer(cli.node.show(name, brief=cli.for_people), error_markdown if markdown else detail_text)
+    listed = OccurrenceFilter(limit=_OCCURRENCES, nearby=True, samples=True) if cli.for_people else None
+    return Answer(
+        cli.node.show(name, listed, brief=cli.for_people), error_markdown if markdown else detail_text
+    )
 
 
 def detail_text(detail: Detail) -> str:
@@ -100,11 +105,12 @@ def detail_text(detail: Detail) -> str:
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
         *wrap_fields(rule_facts(detail.rules)),
-        ("Samples", detail.erased and f"erased {ago(detail.erased)}"),
+        ("History", detail.erased and f"occurrences erased {ago(detail.erased)}"),
     ]
     if any(value for _, value in links):
         parts.append(fields((name, value) for name, value in links if value))
-    parts += detail_parts(detail)
+    if detail.opened:  # The facts of an opened occurrence introduce its stack trace.
+        parts += detail_parts(detail)
     if detail.records:  # --json shows all of them
         record = msgspec.convert(detail.records[0], ErrorRecord)
         lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
@@ -117,6 +123,8 @@ def detail_text(detail: Detail) -> str:
         # as literals, because a process id is not a count
         context = list_context(record)
         parts.append(fields((key, literal(value)) for key, value in context.items() if key != "env"))
+    if not detail.opened:
+        parts += detail_parts(detail)
     return "\n\n".join(parts)
 
 

@@ -33,14 +33,13 @@ def occurrences(
         as_search(*each.split(":", 1)) if ":" in each and '"' not in each else each for each in words
     )
     limit = limit or (SHOWN if sys.stdout.isatty() else ROWS)
-    return Answer(
-        cli.node.occurrences(name, OccurrenceFilter(text=text, before=before, limit=limit)), list_text
-    )
+    wanted = OccurrenceFilter(text=text, before=before, limit=limit, samples=cli.for_people)
+    return Answer(cli.node.occurrences(name, wanted), list_text)
 
 
 def list_text(found: OccurrenceList) -> str:
     if not found.kept and reach_text(found.reach):
-        lines = ["No machine within reach keeps an occurrence."]
+        lines = ["No reachable machine has stored an occurrence."]
     elif not found.rows:
         lines = wrap(
             f"None of the {found.kept:,} kept occurrences matches." if found.kept else NONE_KEPT, 0
@@ -76,7 +75,7 @@ def reach_lines(reach: Reach | None) -> list[str]:
 
 
 def detail_parts(detail: Detail) -> list[str]:
-    """The paragraphs of `show`: what the occurrences have in common, and the opened one."""
+    """The paragraphs of `show`: what the occurrences have in common, and then the newest ones or the opened one."""
     found, row = detail.occurrences, detail.opened
     command = f"aggregator occurrences {detail.group[:NAME]}"
     facts = [("Occurrences", f"{found.kept:,} kept of {detail.shares.total:,} in total: {command}")]
@@ -97,6 +96,8 @@ def detail_parts(detail: Detail) -> list[str]:
             **{name.capitalize(): text for name, text in detail.personal.items()},
         }
         parts.append(fields(each for each in own.items() if each[1]))
+    elif found.rows:
+        parts.append(rows_table(found.rows))
     return list(filter(None, parts))
 
 

@@ -125,7 +125,7 @@ def explain_detail(detail: Detail) -> Answer:
         severity = heading_row(detail.errors).severity if detail.errors else ""
         explained = replace(explained, title=detail.title, steps=steps, severity=severity)
     if detail.lifetime and not detail.errors:
-        state = f"It has not occurred for more than {KEPT_DAYS} days, so it has no sample."
+        state = f"It has not occurred for more than {KEPT_DAYS} days, so no occurrence is stored."
         explained = replace(explained, steps=[("error", detail.group), ("state", state)])
     explained = replace(explained, rules=detail.rules)
     return Answer(replace(explained, decision=detail.errors, pattern=detail.pattern), explained_text)

@@ -49,9 +49,8 @@ def plan_text(plan: Erased, request: EraseRequest) -> str:
     subject = f"the service {request.service}" if request.service else plural(plan.errors, "error")
     parts = [
         fill(
-            f"This erases the samples and kept occurrences of {'all errors' if request.all else subject} up to now"
-            f"{', on every machine' if plan.in_fleet else ''}: messages, stack traces, log lines and context. "
-            f"This machine has {plural(plan.samples, 'sample')}."
+            f"This erases the stored occurrences of {'all errors' if request.all else subject} up to now"
+            f"{', on every machine' if plan.in_fleet else ''}: messages, stack traces, log lines and context."
         )
     ]
     if rows := [(name[:NAME], title) for name, title in plan.titles.items()]:
@@ -72,8 +71,8 @@ def done_text(done: Erased) -> str:
     else:
         others = " Full nodes that are online follow now." if done.in_fleet else ""
         result = (
-            f"Erased {plural(done.samples, 'sample')} from the files of this machine.{others} "
-            "The kept occurrences are gone, too. The next one is sampled again."
+            f"Erased the occurrences from the files of this machine.{others} "
+            "New occurrences are stored as usual."
         )
     return "\n\n".join([fill(result), *describe_machines(done), *describe_rest(done)])
 
@@ -82,7 +81,7 @@ def describe_machines(erased: Erased) -> list[str]:
     lines: list[str] = []
     if erased.too_old:
         lines.append(
-            f"Too old to obey: {name_some(erased.too_old)}. The samples stay there until you upgrade."
+            f"Too old to obey: {name_some(erased.too_old)}. The occurrences stay there until you upgrade."
         )
     if erased.absent:
         lines.append(
@@ -97,11 +96,11 @@ def describe_machines(erased: Erased) -> list[str]:
 
 def describe_rest(erased: Erased) -> list[str]:
     lists = {
-        "These issues may quote the samples. Edit or delete them on GitHub:": [
+        "These issues may quote the occurrences. Edit or delete them on GitHub:": [
             each.url for each in erased.issues
         ],
         "These pull requests may quote them:": [each.url for each in erased.pulls],
-        "These files may have samples, too. Delete them yourself:": erased.other_files,
+        "These files may contain occurrences, too. Delete them yourself:": erased.other_files,
     }
     parts = [fill(text, items) for text, items in lists.items() if items]
     return [*parts, "Counts, titles, chat messages and GitHub's history of edits remain."]

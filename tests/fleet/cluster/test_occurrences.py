@@ -1,8 +1,10 @@
 """Each failure of a real application is found from any full node."""
 
 import json
+import re
 import subprocess
 import sys
+import time
 from contextlib import ExitStack
 
 import pytest
@@ -15,6 +17,7 @@ from node.ingest.sentry import load_key
 from tests.fleet.founding import HOST, reserve
 from tests.fleet.harness import ROOT
 from tests.fleet.machines import Machine, unpack_release, wait_for
+from tests.sender import error
 
 pytestmark = pytest.mark.long
 ALL = OccurrenceFilter()
@@ -131,3 +134,35 @@ def test_stopped_and_outdated_machines_are_named(tmp_path):
         reach = reader.control.search(ErrorFilter(text="70413")).reach
         assert (reach.silent, reach.outdated) == (["web1"], ["web2"])
         assert "No answer came from web1" in reader.run("errors", "70413")
+
+
+def list_names(text):
+    return re.findall(r"^o1-[0-9a-f]{16}", text, re.MULTILINE)
+
+
+def test_samples_are_listed_once_and_outlive_the_other_occurrences(tmp_path):
+    with ExitStack() as stack:
+        machine = make_machine(tmp_path / "web1", stack).found()
+        now = time.time()
+        # The first two records become the samples. One comes from a program whose clock is ahead.
+        times = {70001: now - 60, 70002: now + 3600}
+        machine.report_now([error(1, message=f"order {n} failed", time=at) for n, at in times.items()])
+        name = machine.control.errors()[0].signature
+        wait_for(lambda: machine.control.occurrences(name, ALL).kept == 2)
+        stored = [row.name for row in machine.control.occurrences(name, ALL).rows]
+        assert (
+            list_names(machine.run("show", name))
+            == list_names(machine.run("occurrences", name))
+            == stored
+        )
+
+        machine.run("config", "set", "occurrences.size", "0")
+        wait_for(lambda: not machine.control.occurrences(name, ALL).kept)
+        newer, older = list_names(machine.run("show", name))
+        assert list_names(machine.run("occurrences", name, "70001")) == [older]
+        assert "None of the 2 kept" in machine.run("occurrences", name, "release:9")
+        assert f"--before {newer}" in machine.run("occurrences", name, "--limit", "1")
+        assert list_names(machine.run("occurrences", name, "--before", newer)) == [older]
+        opened = machine.control.show(older)
+        assert (opened.opened.machine, opened.records[0]["message"]) == ("web1", "order 70001 failed")
+        assert json.loads(machine.run("occurrences", name, "--json"))["rows"] == []

@@ -151,7 +151,7 @@ def test_old_backup_on_another_machine_counts_nothing_twice_and_undoes_nothing(n
             and any(
                 row.peer == third.peer and "ban" in row.reason.lower() for row in machine.control.peers()
             )
-            and machine.lines("erased samples have left")
+            and machine.lines("erased occurrences have left")
         )
 
     wait_for(lambda: is_current(second))

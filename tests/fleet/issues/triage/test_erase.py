@@ -32,7 +32,7 @@ def has(machine, phrase=PHRASE):
 
 
 def is_clean(machine):
-    return "erased samples have left" in machine.output.read_text() and not has(machine)
+    return "erased occurrences have left" in machine.output.read_text() and not has(machine)
 
 
 def fail(machine, line, times=1, number=1, **more):
@@ -77,7 +77,7 @@ def test_single_machine_asks_first_and_is_clean_when_the_command_returns(new):
         (("--service", "Biling", "--yes"), 1, "did you mean billing?"),
         ((name(1), "s1-none", "--yes"), 1, "there is no error s1-none"),
         (("--all",), 2, "prevents going back", str(backup), "add --yes"),
-        (("--all", "--dry-run", "--yes"), 0, "has 2 samples", f"yourself: {damaged}"),
+        (("--all", "--dry-run", "--yes"), 0, "stored occurrences of all errors", f"yourself: {damaged}"),
     ]:
         code, output = erase(machine, *arguments)
         assert code == expected
@@ -132,7 +132,9 @@ def test_planted_phrase_leaves_all_state_directories_also_of_stopped_nodes(new, 
     assert "2 light nodes" in output
     assert "Too old" not in output
     assert f"{shop.name}/issues/1 " in output
-    assert any(each.text.startswith("Samples erased by ") for each in first.control.show(name(1)).events)
+    assert any(
+        each.text.startswith("Occurrences erased by ") for each in first.control.show(name(1)).events
+    )
     wait_for(lambda: is_clean(second))
     assert has(away)
     assert has(idle)

@@ -417,7 +417,7 @@ class HttpServer:
         del self._connections[oldest]
         oldest.cancel()
         if greedy not in self._displaced:
-            who = "remote callers have" if self._is_remote else f"user {greedy} has"
+            who = "remote callers have" if self._is_remote else f"account {greedy} has"
             reason = f"{who} the most connections, and the port allows {self._most}"
             log.warning("closing connections", reason=reason)
         self._displaced[greedy] = trio.current_time()

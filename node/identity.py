@@ -138,7 +138,7 @@ def read_key(path: Path, what: str, remedy: str) -> bytes:
         ) from None
     if mode & 0o077:
         raise IdentityError(
-            f"{path}: other users can read the {what} (mode {mode:04o}): chmod 600 {path}"
+            f"{path}: other accounts can read the {what} (mode {mode:04o}): chmod 600 {path}"
         )
     if len(key) != KEY_BYTES:
         raise IdentityError(f"{path}: the {what} is damaged: {remedy}")

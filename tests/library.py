@@ -36,16 +36,16 @@ logged errors as log lines.
 
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and [the mistakes of callers](#mistakes-of-callers), such
   as a 404.
-  Neither are tracebacks that a prompt, a notebook, pytest or `logging` itself prints.
+  Tracebacks that a prompt, a notebook, pytest or `logging` itself prints are not reported either.
 - **Signals need [`exec` or `units`](jobs.md).** The library cannot report a segfault, or a kill for lack of memory.
   `with Pool()` ends its workers with a signal, so call `flush()` there after `capture()`.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.
   The same holds if it is wrapped with `raise … from error`: the first report with a stack trace counts.
-  Such a report waits up to two seconds for the outcome. After that, a mere log line counts, too.
+  Such a report waits up to two seconds for the outcome. After that, a report from a log call counts, too.
   A signal that kills the program meanwhile loses the report.
 - **Each request that awaits one failed task counts**, although all of them get the same exception object.
 - **An exception among the arguments is the error**, as in `logger.error("task failed: %s", error)`.
-- **A failed task of Dask** is named after its exception. If the client then dies of it, that is a second error.
+- **A failed task of Dask** is named after its exception. If the exception then ends the client, that is a second error.
 - **A logged error without an exception** is named after its format string. So write
   `logger.error("order %s failed", id)` rather than `logger.error(f"order {id} failed")`.
 - **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status.
@@ -53,7 +53,8 @@ logged errors as log lines.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. Anybody who sees the hash
   can test whether it matches a given id.
 - **Requests that succeed cost almost nothing.** A log line costs the program microseconds, and a background thread
-  sends each error. A thread that logs an error [waits a moment](promises.md#6-your-programs-are-safe) for that.
+  sends each error. A thread that logs an error [waits briefly](promises.md#6-your-programs-are-safe) until the
+  error is sent.
   If no node runs, errors wait on disk, in a directory called the spool: 16 MiB while
   the program runs, and 48 MiB when it ends.
 
@@ -75,12 +76,12 @@ except KeyError:
 ```
 
 At the first call, the library looks ahead in the calling function. If every path from there logs or prints the
-exception, the library reports the exception at once, with the sentence and the fields of that first call. Later
-sentences of the block or function are only log lines. A lone `logger.error("…")` stays an error of its own, and so
-does a sentence that another function logs, such as a failed clean-up.
+exception, the library reports the exception at once, with the message and the fields of that first call. Later
+messages of the block or function are only log lines. A single `logger.error("…")` remains a separate error, and so
+does a message that another function logs, such as a failed clean-up.
 
 A call of `debug` or `info` does not count as logging the exception. Put ids into the first call, because a search
-does not find those of the later calls.
+does not find the ids in later calls.
 
 If the program has redirected `sys.stderr` to a logger, the lines of a traceback count as one error, too.
 
@@ -88,7 +89,7 @@ If the program has redirected `sys.stderr` to a logger, the lines of a traceback
 
 The library does not report these, because they are not bugs in your program:
 
-- A client hangs up on your server, or sends a malformed request. A failed *outgoing* connection is still an error.
+- A client disconnects from your server, or sends a malformed request. A failed *outgoing* connection is still an error.
 - Django refuses a request, as with `DisallowedHost`.
 - A framework answers its caller with an exception, such as `gradio.Error`, or an `HTTPException` with a status from
   400 to 499.
@@ -127,19 +128,20 @@ them on to `logging`.
 
 | an error in | carries the lines of |
 |---|---|
-| a request, or a job of Celery, RQ or Huey | that one, with its coroutines, stream and work in a `ThreadPoolExecutor` |
+| a request, or a job of Celery, RQ or Huey | that request or job, with its coroutines, stream and work in a
+  `ThreadPoolExecutor` |
 | a block of [`with aggregator.scope(order=17):`](#scope) | that block, in the same way |
-| a thread that a request or job has made | that thread |
+| a thread that a request or job has started | that thread |
 | anything else, such as a script | the whole process since its start or fork, without the lines above |
 
 - A task keeps the log of the request that started it. So start tasks that serve many requests when the program starts.
 - The library knows the requests of WSGI, ASGI, aiohttp and Tornado. It follows their child tasks only in Starlette,
   FastAPI and Django.
 - It cannot follow work to a greenlet, a `ThreadPool` of `multiprocessing`, another thread's uvloop, or through your
-  own queue. **Lines that it cannot follow count as those of the process**, and go with errors outside any request.
+  own queue. **Lines that it cannot follow belong to the process**, and are sent with errors outside any request.
 - With uvloop, a failed task that nobody awaits lacks the lines of its request.
 - A streamed WSGI response shares its request's log under gunicorn, waitress and the development servers. Under other
-  servers, a stream of Flask has its own log, and a stream of Django writes to that of the process.
+  servers, a stream of Flask has its own log, and a stream of Django writes to the log of the process.
 """
 
 

@@ -40,12 +40,12 @@ def explain_denial(settings: Settings) -> str:
         return ""
     group = _find_group(path)
     if not group:
-        return f"{DENIED} Give its user access to {path}: see the node's setting ingest.group."
+        return f"{DENIED} Give its account access to {path}: see the node's setting ingest.group."
     if (
         "INVOCATION_ID" in os.environ and "MANAGERPID" not in os.environ
     ):  # a user's unit cannot add groups
         return f"{DENIED} Add SupplementaryGroups={group} to its unit."
-    return f"{DENIED} Add its user to the group {group}."
+    return f"{DENIED} Add its account to the group {group}."
 
 
 def _find_denied_socket(settings: Settings) -> str:

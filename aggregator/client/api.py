@@ -26,7 +26,7 @@ _client: Client | None = None
 
 
 def disabled() -> bool:
-    """Whether the user has switched this library off."""
+    """Whether `AGGREGATOR_DISABLED` turns this library off."""
     return read_word(os.environ.get("AGGREGATOR_DISABLED", "")) not in ("", *NO)
 
 
@@ -55,33 +55,34 @@ def install(
     ignore: Iterable[type[BaseException] | str] | None = None,
     own_code: Iterable[str] | None = None,
 ) -> None:
-    """Report all errors that nobody caught, that the program logs, or that its framework catches.
+    """Report uncaught exceptions, logged errors, and errors that a framework catches.
 
-    If it is called again, it changes the settings.
+    A second call changes the settings.
 
     The variables `AGGREGATOR_SERVICE`, `_RELEASE`, `_ENVIRONMENT`, `_SOCKET`, `_SPOOL`, `_ON_ABSENT`, `_LOG_LINES`,
     `_STACK_TRACE`, `_HOST`, `_IGNORE` and `_OWN_CODE` supply the arguments that you omit.
 
     service, release   the name of the program (default: its file name) and its version
     environment        where it runs, such as "production" or "staging"
-    tags               for all errors, such as {"gpu": "A100"}, beside those of `AGGREGATOR_TAGS=gpu=A100,zone=north`
+    tags               tags for all errors, such as {"gpu": "A100"}; `AGGREGATOR_TAGS=gpu=A100,zone=north` adds more
     ignore             exception classes or their names, such as [TimeoutError, "shop.OutOfStock"], that are never
                        reported; this includes their subclasses
-    own_code           installed packages or distributions that are your own code, such as ["shop"]; those that
-                       pip, uv or Poetry has installed from a directory need not be named
-    socket, spool      the node's socket; the directory where records wait for an absent node
-    on_absent          "spool" (default), or "drop": keep 1 MiB in memory and nothing on disk
+    own_code           installed packages or distributions that are your own code, such as ["shop"]; you need not
+                       name packages that pip, uv or Poetry has installed from a directory
+    socket, spool      the node's socket; the directory that stores errors while no node runs
+    on_absent          what to do while no node runs: "spool" (default), or "drop", which keeps 1 MiB in memory and
+                       nothing on disk
     log_lines          number of recent log lines to send with an error; default 100, at most 1,000
     stack_trace        False: no frames leave the process
     with_variables     True: also send your own functions' local variables and nearby lines, without secrets.
-                       If the program is installed like a library, those of the innermost three
-    env_allow          names of environment variables that may be sent; those that look like secrets never are
-    host               a name to send instead of the machine's; "pseudonym" makes a stable one
+                       If the program is installed like a library, this applies to the innermost three frames
+    env_allow          names of environment variables that may be sent; variables that look like secrets are never sent
+    host               a name to send instead of the host name; "pseudonym" generates a stable name
     hooks              which of "main", "threads", "unraisable", "logging", "printed", "wait"; default all.
                        Frameworks need "logging". "printed" reports what `traceback` prints to standard error.
                        With "wait", a thread that logs an error waits until the socket or the spool has it.
                        "asyncio" is the part of "logging" that reports failed tasks which nobody awaits
-    enabled            False: as if this had not been called
+    enabled            False: the call does nothing
     environment_allow  another name for `env_allow`
     """
     global _client
@@ -130,16 +131,16 @@ def capture(
 ) -> str:
     """Report `exc`, or the exception that is being handled. Returns the id of its record, or "" if it was dropped.
 
-    `context` is added to what is known about the process. `fingerprint` replaces the grouping, and `{{ default }}` in
-    it stands for the usual one. `user` is the id of the affected person; only a hash of it is sent. `logs` replaces the
-    last log lines; `logs=[]` sends none.
+    `context` is added to the information about the process. `fingerprint` replaces the default grouping, and
+    `{{ default }}` in a fingerprint stands for that grouping. `user` is the id of the affected person; only a hash of
+    it is sent. `logs` replaces the last log lines; `logs=[]` sends no lines.
 
     An exception counts once, even if it is also logged or ends the program. It counts again only if the program reports
     it again at the same place, as in a loop, or as many requests do that await one failed task. Any other repeated
     call returns the same id.
 
-    While the node is there, the first 1,000 errors of a place in 15 minutes each get a record with its own id.
-    Further ones with the same message from the same lines of code share one record until it is sent.
+    While a node runs, the first 1,000 errors of a place in 15 minutes each get a record with its own id.
+    Further errors with the same message from the same lines of code share one record until it is sent.
     The record keeps the context and log lines of the first error, and its id is returned.
     While more than 128 different errors wait, errors from the same lines are combined even if their messages differ.
     """
@@ -195,8 +196,9 @@ def report(
 def scope(**tags: object) -> Scope:
     """Give one job its own log lines and tags: `with aggregator.scope(order=17): …`. It is also a decorator.
 
-    An error in the block carries them, even if it is caught and logged further out. Tags do not change its name.
-    A scope within another one has the tags of both. It also covers its tasks, and work in a `ThreadPoolExecutor`.
+    An error in the block carries these lines and tags, even if it is caught and logged outside the block. Tags do not
+    affect grouping. A nested scope also has the tags of the outer scope. A scope covers the tasks that it starts, and
+    work in a `ThreadPoolExecutor`.
     """
     return Scope(tags)
 
@@ -206,9 +208,9 @@ def flush(timeout: float = 2.0) -> bool:
 
     Errors that the node has not accepted by then are written to the spool, which may take a second more.
 
-    True: every error captured before this call is counted by the node or is in the spool, and none was dropped or
-    refused since the last flush. False: some errors were lost (`statistics()` says how many and why), or they are only
-    in the memory of this process, which goes on trying to send them.
+    Returns True if every error captured before this call is counted by the node or is in the spool, and no error was
+    dropped or refused since the last flush. Returns False if some errors were lost (`statistics()` says how many and
+    why), or if they are only in the memory of this process, which keeps trying to send them.
     """
     client = _client
     try:
@@ -218,7 +220,7 @@ def flush(timeout: float = 2.0) -> bool:
 
 
 def statistics() -> dict[str, int | dict[str, int]]:
-    """How many errors this process captured, sent and wrote to the spool, and how many the node acknowledged.
+    """Return how many errors this process captured, sent and wrote to the spool, and how many the node acknowledged.
 
     `refused` (by the node) and `dropped` (by this library) are counted by reason. Each occurrence of an error counts.
     """

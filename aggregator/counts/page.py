@@ -104,7 +104,7 @@ def read_body(body: bytes) -> list[Tally]:
         if len(tallies) > TALLIES:
             raise BadPage(f"{len(tallies)} tallies: at most {TALLIES}")
     if len({tally.key for tally in tallies}) < len(tallies):
-        raise BadPage("two tallies for the same signature, service and user")
+        raise BadPage("two tallies for the same signature, service and account")
     return tallies
 
 

@@ -59,7 +59,7 @@ REPORT_SECONDS = 120.0  # the node may fetch samples from other machines
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
 REMEDY = "start a node with `aggregator node`, or specify its socket with --socket"
-OTHER_USER = "run this as the user that runs the node, or as root"
+OTHER_USER = "run this under the account that runs the node, or as root"
 SEE_LOG = "read the node's log (service: journalctl -u error-aggregator), and restart the node if this continues"
 OTHER_VERSION = (
     "restart the node to run the installed version (service: systemctl restart error-aggregator)"
@@ -323,7 +323,7 @@ def name_user() -> str:
     try:
         return pwd.getpwuid(os.getuid()).pw_name
     except KeyError:  # as in many containers
-        return f"user {os.getuid()}"
+        return f"account {os.getuid()}"
 
 
 def connect(path: Path) -> socket.socket:
@@ -334,7 +334,7 @@ def connect(path: Path) -> socket.socket:
         stream.connect(str(path))
     except PermissionError:
         stream.close()
-        raise Forbidden(path, "this user may not access the node", OTHER_USER) from None
+        raise Forbidden(path, "this account may not access the node", OTHER_USER) from None
     except OSError as error:
         stream.close()
         raise Unreachable(path, f"no node answers there ({error.strerror or error})") from None

@@ -110,8 +110,8 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
             with stream.makefile("rb") as answers:
                 answer = msgspec.json.decode(answers.readline(ANSWER_BYTES), type=dict[str, Any])
         except PermissionError:
-            remedy = "add this user to the socket's group, and log in again"
-            raise Unreachable(path, "this user may not report errors", remedy) from None
+            remedy = "add this account to the socket's group, and log in again"
+            raise Unreachable(path, "this account may not report errors", remedy) from None
         except (OSError, msgspec.DecodeError) as error:
             raise Unreachable(path, f"no node accepts errors there ({error})", START) from None
     if answer.get("error"):

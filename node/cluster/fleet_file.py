@@ -131,7 +131,7 @@ def read(path: Path) -> FleetFile | None:
         raise IdentityError(f"{path}: cannot be read ({error.strerror}): check its owner") from None
     if mode & 0o077:
         raise IdentityError(
-            f"{path}: other users can read the fleet's keys (mode {mode & 0o777:04o}): chmod 600 {path}"
+            f"{path}: other accounts can read the fleet's keys (mode {mode & 0o777:04o}): chmod 600 {path}"
         )
     try:
         return msgspec.json.decode(upgrade_fleet_file(data), type=FleetFile)

@@ -286,5 +286,5 @@ def _read_token(path: Path) -> Token:
 
 def _explain_unreadable(source: Source, error: OSError | BadToken) -> tuple[str, str]:
     if isinstance(error, OSError):
-        return f"{source.path} cannot be read ({error.strerror})", "make the node's user its owner"
+        return f"{source.path} cannot be read ({error.strerror})", "make the node's account its owner"
     return f"{source.path}: {error}", source.remedy

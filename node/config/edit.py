@@ -50,7 +50,7 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
     for setting, _, value in changes:
         if value and setting.is_secret and path.exists() and path.stat().st_mode & stat.S_IROTH:
             raise ConfigError(
-                f"{path}: other users can read this file, and {setting.key} is a secret. "
+                f"{path}: other accounts can read this file, and {setting.key} is a secret. "
                 f"Use the systemd credential {setting.section}-{setting.name}, or {setting.variable}"
             )
     with locked(path):

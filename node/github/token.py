@@ -110,7 +110,7 @@ def _app_key(environment: Mapping[str, str], app: App) -> GitHubToken:
         raise TokenError(f"GitHub App {app.app_id} has no key: {remedy}")
     key = _read(path)
     if app.key_file and path.stat().st_mode & 0o077:
-        raise TokenError(f"{path}: other users can read this key; run: chmod 600 {path}")
+        raise TokenError(f"{path}: other accounts can read this key; run: chmod 600 {path}")
     if "PRIVATE KEY-----" not in key:
         raise TokenError(
             f"{path}: this is not a private key in PEM format; download one from the GitHub App's settings page"
@@ -144,5 +144,5 @@ def _read(path: Path) -> str:
         raise TokenError(str(error)) from None
     except OSError as error:
         raise TokenError(
-            f"{path}: cannot be read ({error.strerror}); make it readable by this user"
+            f"{path}: cannot be read ({error.strerror}); make it readable by this account"
         ) from None

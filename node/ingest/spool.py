@@ -291,9 +291,9 @@ def open_spool(path: Path, user: int, oldest: float) -> FileIO:
         if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
             raise BadSpool("it is not a regular file, or it has a second hard link")
         if user_behind(found.st_uid) != user:
-            raise FileNotFoundError("the file of another user has replaced it")
+            raise FileNotFoundError("the file of another account has replaced it")
         if found.st_mode & SHARED and path.parent.stat().st_mode & SHARED:
-            raise BadSpool("other users may write to it, so its author is unknown: use mode 0640")
+            raise BadSpool("other accounts may write to it, so its author is unknown: use mode 0640")
         if found.st_size > FILE_BYTES:
             raise BadSpool(f"it has {found.st_size} bytes: at most {FILE_BYTES}")
         if found.st_ctime < oldest:  # its owner cannot choose this time

@@ -263,7 +263,7 @@ class CountStore:
         if early := [key for key in gone if key.day >= now // DAY - KEPT_DAYS]:
             log.warning(
                 "removed daily counts before their 30 days",
-                reason="a user reports too many different errors or services",
+                reason="an account reports too many different errors or services",
                 users=sorted({key.user for key in early}),
                 rows=len(early),
             )

@@ -13,8 +13,8 @@ class Retired(NamedTuple):
 
 PULLS_FOLLOW_ISSUES = "A pull request needs an issue, so use filing.issues_per_{}"
 RETIRED: Mapping[str, Retired] = {
-    "ingest.connections": Retired(1024, f"Each user may open {limits.CONNECTIONS:,} connections"),
-    "ingest.rate_per_user": Retired(0, "The node shares its time fairly between users"),
+    "ingest.connections": Retired(1024, f"Each account may open {limits.CONNECTIONS:,} connections"),
+    "ingest.rate_per_user": Retired(0, "The node shares its time fairly between accounts"),
     "filing.pull_requests": Retired(False, "Use pulls.repositories"),
     "filing.regression": Retired(
         "reopen", "An error that returns reopens its issue; see filing.closing_grace"

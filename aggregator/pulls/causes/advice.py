@@ -12,7 +12,7 @@ ADVICE: dict[Category, str] = {
     "api_contract_mismatch": "Adapt the call to the new version of the library or service, or pin the old one.",
     "file_missing": "Check the path and the working directory, and that the deployment includes the file.",
     "command_missing": "Install the command, or add its folder to the PATH of the program.",
-    "permission_denied": "Check the program's user, the mode of the file, and the rights of its token.",
+    "permission_denied": "Check the program's account, the mode of the file, and the rights of its token.",
     "network_timeout": "Check that the other side runs and can be reached. Retry with a growing delay.",
     "rate_limited": "Make fewer requests, wait as long as the service asks, or raise the quota.",
     "resource_exhausted": "Free or add memory, disk or descriptors, and look for a leak.",

@@ -107,7 +107,7 @@ def check_certificate(certificate: str, key: str) -> tuple[str, str] | None:
     except OSError as error:
         raise Problem(
             f"cannot use {certificate} with {key} ({error.strerror}): "
-            "expected matching PEM files without a password, which the node's user may read"
+            "expected matching PEM files without a password, which the node's account may read"
         ) from None
     return certificate, key
 

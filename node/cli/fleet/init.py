@@ -25,7 +25,7 @@ from node.store.database import expect_new_database
 
 FOR_ROOT = """\
 You are root, so these paths are system-wide.
-To use your home directory instead, run this as another user."""
+To use your home directory instead, run this under another account."""
 TURN_ON = ("aggregator enable", "turns on GitHub issues, which are currently off")
 FILES = (fleet_file.NODE_KEY, MARKER_KEY, fleet_file.KEY_NAME, fleet_file.NAME)
 

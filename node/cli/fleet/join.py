@@ -38,8 +38,8 @@ from node.store.store import put_value
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
 CTRL_D = b"\x04"
 EXPOSED = (
-    "an invitation is a secret: other users see arguments in the process list, and the shell stores them. Create a "
-    "new one (aggregator invite), run `aggregator join` without an argument, and paste it"
+    "an invitation is a secret: other Unix accounts see arguments in the process list, and the shell stores them. "
+    "Create a new one (aggregator invite), run `aggregator join` without an argument, and paste it"
 )
 
 

@@ -103,7 +103,7 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
             socket,
         )
     if isinstance(error, Forbidden):
-        return unknown("node", "belongs to another user", "sudo aggregator doctor", socket)
+        return unknown("node", "belongs to another account", "sudo aggregator doctor", socket)
     if isinstance(error, Silent):
         return problem("node", error.found, error.remedy)
     if os.path.exists(socket):

@@ -91,7 +91,7 @@ def check_visible(path: Path) -> None:
     if is_closed or any(map(path.is_relative_to, HIDDEN)):
         raise Problem(
             f"the service could not read {path}. Install the node with the system's Python in a folder "
-            "that all users can read, such as /opt/aggregator, or add --user"
+            "that all accounts can read, such as /opt/aggregator, or add --user"
         )
 
 

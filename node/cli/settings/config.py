@@ -50,15 +50,17 @@ OTHER_KEY = (
     "the key below works only on this machine, and the one of sentry.key_hash still works, too. "
     "To replace that one, run `aggregator config unset sentry.key_hash`, and then this command again"
 )
-PORT_NOT_KEPT = "other users can take the port while the node restarts: see 'Access' in docs/sentry.md"
+PORT_NOT_KEPT = (
+    "other accounts can take the port while the node restarts: see 'Access' in docs/sentry.md"
+)
 NOT_STORED = (
     "the token from --github-token was not stored, and the node does not have it. Give it to the node in one of these "
-    "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
+    "ways: `gh auth login` under the node's Unix account; GITHUB_TOKEN in the node's environment; or, under systemd, "
     "LoadCredential=github-token:/path/to/file (mode 0600)"
 )
 NO_TOKEN = (
-    "the node has no GitHub token, so this machine creates no issues. Run `gh auth login` as the node's "  # noqa: S105  # a text about tokens
-    "user, then `aggregator reload`. For other ways: aggregator doctor"
+    "the node has no GitHub token, so this machine creates no issues. Run `gh auth login` under the node's Unix "  # noqa: S105  # a text about tokens
+    "account, then `aggregator reload`. For other ways: aggregator doctor"
 )
 FLEET_UNKNOWN = "The node does not answer, so this list lacks the settings of the fleet."
 LIGHT_SETTINGS = "A light node does not have the settings of the fleet."

@@ -38,8 +38,8 @@ def unknown(check: str, found: str, remedy: str = "", about: str = "") -> Findin
 
 
 def no_access(check: str, error: OSError, path: Path, verb: str = "access") -> Finding:
-    found = f"this user cannot {verb} it ({error.strerror})"
-    return unknown(check, found, "run this as the node's user", str(path))
+    found = f"this account cannot {verb} it ({error.strerror})"
+    return unknown(check, found, "run this under the node's account", str(path))
 
 
 @dataclass(frozen=True, kw_only=True)

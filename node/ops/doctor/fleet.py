@@ -216,9 +216,9 @@ def check_command(program: str, path: str) -> Finding:
     if shutil.which(program, path=path):
         return ok("notify", "can run; `aggregator notify --test` sends a test", program)
     if os.sep in program and Path(program).is_file():
-        return problem("notify", "the node's user cannot execute it", f"chmod a+x {program}", program)
+        return problem("notify", "the node's account cannot execute it", f"chmod a+x {program}", program)
     return problem(
-        "notify", "does not exist, or this user cannot see it", "correct notify.command", program
+        "notify", "does not exist, or this account cannot see it", "correct notify.command", program
     )
 
 
@@ -230,4 +230,4 @@ def check_webhook(source: Path, case: Case, target: str = "webhook") -> Finding:
     remedy = f"keep the address in the systemd credential {credential}, and remove it from the file"
     if source.stat().st_uid == case.user:  # else the node could no longer read its configuration
         remedy = f"chmod 600 {source}"
-    return problem("notify", f"other users can read the {target} address in {source}", remedy, target)
+    return problem("notify", f"other accounts can read the {target} address in {source}", remedy, target)

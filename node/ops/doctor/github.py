@@ -12,8 +12,8 @@ from node.github.repository import RepositoryFacts
 from node.ops.doctor.case import Case, ok, problem, unknown
 
 LOG_IN = (
-    "run `gh auth login` as the node's user, set GITHUB_TOKEN in the node's environment, or, under systemd, set "
-    "LoadCredential=github-token:/path/to/file (mode 0600); then restart the node"
+    "run `gh auth login` under the node's Unix account, set GITHUB_TOKEN in the node's environment, or, under "
+    "systemd, set LoadCredential=github-token:/path/to/file (mode 0600); then restart the node"
 )
 TOKENS = "https://github.com/settings/tokens"
 PERMISSIONS = {

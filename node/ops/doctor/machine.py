@@ -29,7 +29,7 @@ def check_directory(case: Case) -> Finding:
     """Whether the node can write its state, and has room for it."""
     path = case.places.directory
     about = str(path)
-    remedy = "set node.directory to a directory that belongs to the node's user, mode 0700"
+    remedy = "set node.directory to a directory that belongs to the node's account, mode 0700"
     if case.is_service:
         remedy = f"as root: chown {user_name(case.user)}: {path}; chmod 0700 {path}. Or {remedy}"
     if not path.exists():
@@ -37,7 +37,7 @@ def check_directory(case: Case) -> Finding:
         if os.access(parent, os.W_OK | os.X_OK):
             return ok("directory", "does not exist yet; the node creates it when it starts", about)
         return problem(
-            "directory", f"does not exist, and this user cannot create it in {parent}", remedy, about
+            "directory", f"does not exist, and this account cannot create it in {parent}", remedy, about
         )
     try:
         with tempfile.NamedTemporaryFile(dir=path, prefix=".doctor.") as file:
@@ -142,7 +142,7 @@ def check_spool(path: Path, case: Case) -> Finding | None:
             return problem("spool", found, f"as root: chown {user}: {path}", about)
         if case.config.ingest.spool:
             return problem(
-                "spool", found, "set ingest.spool to directories that the node's user owns", about
+                "spool", found, "set ingest.spool to directories that the node's account owns", about
             )
         return None  # the spool of another node, where this one looks only by default
     is_shared = bool(mode & 0o022)

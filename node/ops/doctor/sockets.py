@@ -51,7 +51,7 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
             # A user without a node of their own may only be looking at the service.
             finding = problem if os.path.exists(case.places.directory / NODE_KEY) else unknown
             return finding(
-                "socket", "does not exist, and this user cannot create it", OTHER_PLACE, about
+                "socket", "does not exist, and this account cannot create it", OTHER_PLACE, about
             )
         return ok("socket", "does not exist yet; the node creates it when it starts", about)
     if not stat.S_ISSOCK(seen.st_mode):
@@ -85,7 +85,9 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
     if seen.st_mode & 0o002:  # with the sticky bit, too: a user can take the name while no node runs
         remedy = f"give ingest.socket a directory of its own; or, if nothing else uses this one, chmod 0755 {folder}"
         return [
-            problem("socket", "any user can replace the sockets in this directory", remedy, str(folder))
+            problem(
+                "socket", "any account can replace the sockets in this directory", remedy, str(folder)
+            )
         ]
     is_for_others = case.config.ingest.group or mode & 0o006
     closed = [each for each in (folder, *folder.parents) if not each.stat().st_mode & 0o001]
@@ -95,7 +97,7 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
     return [
         problem(
             "socket",
-            "other users cannot enter this directory to reach the socket",
+            "other accounts cannot enter this directory to reach the socket",
             remedy,
             str(closed[0]),
         )
@@ -127,7 +129,7 @@ def check_client(environment: Mapping[str, str], ingest: Path, running: bool) ->
         path = Path(each)
         error = try_to_connect(path)
         if error is None:
-            return [ok("client", "this user's programs can reach the node there", each)]
+            return [ok("client", "this account's programs can reach the node there", each)]
         if isinstance(error, PermissionError):
             return [problem("client", *explain_denied(path, environment.get("XDG_RUNTIME_DIR")), each)]
         silent.append(path)
@@ -138,7 +140,7 @@ def check_client(environment: Mapping[str, str], ingest: Path, running: bool) ->
     return [
         problem(
             "client",
-            f"this user's programs report to {tried}, but the node listens at {ingest}",
+            f"this account's programs report to {tried}, but the node listens at {ingest}",
             remedy,
         )
     ]
@@ -159,7 +161,7 @@ def explain_denied(path: Path, runtime: str | None) -> tuple[str, str]:
     """Why this user may not use the socket, and the remedy. `runtime`: the folder for sockets of this user."""
     user = user_name(os.getuid())
     if runtime and path.is_relative_to(runtime) and not os.access(runtime, os.X_OK):
-        reason = f"XDG_RUNTIME_DIR is {runtime}, which belongs to another user"
+        reason = f"XDG_RUNTIME_DIR is {runtime}, which belongs to another account"
         return reason, f"unset the variable, or log in as {user} instead of using su"
     reason = f"{user} may not write to this socket"
     try:
@@ -170,7 +172,7 @@ def explain_denied(path: Path, runtime: str | None) -> tuple[str, str]:
         return reason, f"as root: usermod -aG {group} {user}; then log in again"
     return (
         reason,
-        "ask the node's user to set ingest.group to a group that the reporting users belong to",
+        "ask the node's administrator to set ingest.group to a group that the reporting accounts belong to",
     )
 
 
@@ -186,7 +188,7 @@ def check_client_spool(environment: Mapping[str, str], watched: Sequence[str]) -
     return [
         problem(
             "spool",
-            "this user's programs write errors to a spool that the node does not read",
+            "this account's programs write errors to a spool that the node does not read",
             remedy,
             path,
         )

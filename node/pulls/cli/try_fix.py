@@ -207,7 +207,7 @@ async def download(fixing: Fixing, cli: Cli, head: Head | None = None) -> Files:
     access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
     await access.find_token()
     if (github := access.github) is None:
-        trouble = access.token_trouble or "this user has no GitHub token"
+        trouble = access.token_trouble or "this Unix account has no GitHub token"
         raise Problem(
             f"{trouble}: set GITHUB_TOKEN, or add --checkout DIR with a clone of {fixing.repository}"
         )

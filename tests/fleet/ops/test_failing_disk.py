@@ -267,4 +267,4 @@ async def test_report_without_permission_names_the_group(tmp_path: Path) -> None
     home.config.write_text("")
     home.ingest.touch(mode=0)
     ran = await home.run("report", "disk full", wrap=without_powers)
-    assert (ran.code, "add this user to the socket's group" in ran.err) == (3, True), ran.err
+    assert (ran.code, "add this account to the socket's group" in ran.err) == (3, True), ran.err

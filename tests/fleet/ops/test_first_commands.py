@@ -109,7 +109,7 @@ def test_init_and_doctor_say_if_the_node_cannot_create_its_sockets(home):
     started, examined = shell.run("init"), shell.run("doctor", "--offline")
     assert (started.returncode, examined.returncode) == (1, 1)
     assert "cannot create its sockets in /run/oven" in started.stdout
-    assert "this user cannot create it" in examined.stdout
+    assert "this account cannot create it" in examined.stdout
 
 
 @pytest.mark.long

@@ -416,7 +416,7 @@ def test_init_tells_root_how_to_choose_another_place(
 ):
     monkeypatch.setattr(os, "geteuid", lambda: user)
     text = made_text(Made("", "", str(config), [], "", "", 0, running=False))
-    assert text.count("run this as another user") == said
+    assert text.count("run this under another account") == said
 
 
 async def test_init_says_that_a_running_node_must_be_restarted(tmp_path: Path):

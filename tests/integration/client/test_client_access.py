@@ -86,7 +86,7 @@ def test_a_running_program_prints_the_fix_once_and_flush_accepts_any_spool(tmp_p
     code = "del os.environ['INVOCATION_ID']; end = os._exit; aggregator.install()\n"
     code += "aggregator.report('a'); aggregator.report('b'); end(1 if aggregator.flush() else 2)"
     _, (line,) = fail(tmp_path, code)
-    assert "Add its user to the group" in line
+    assert "Add its account to the group" in line
 
 
 def test_the_spool_of_a_users_own_node_counts(tmp_path, node):

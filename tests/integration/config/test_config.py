@@ -358,7 +358,7 @@ def test_webhook_is_not_written_into_a_file_that_everybody_can_read(tmp_path: Pa
     path = tmp_path / "config.toml"
     set_values(path, {"notify.webhook": "https://example.org/old"})
     path.chmod(0o644)
-    with pytest.raises(ConfigError, match="other users can read"):
+    with pytest.raises(ConfigError, match="other accounts can read"):
         set_values(path, {"notify.webhook": "https://example.org/new"})
     set_values(path, {"notify.webhook": ""})
     assert "example.org" not in path.read_text()

@@ -777,7 +777,7 @@ def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert [each.name for each in tmp_path.iterdir()] == [KEY_FILE]
     path.chmod(0o644)
-    with pytest.raises(IdentityError, match="other users can read"):
+    with pytest.raises(IdentityError, match="other accounts can read"):
         load_key(tmp_path)
 
 

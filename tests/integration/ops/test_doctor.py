@@ -320,7 +320,7 @@ async def test_a_damaged_fleet_file_is_named_with_its_remedy(tmp_path: Path) -> 
     cases: list[tuple[Callable[[], object], Path, str]] = [
         (lambda: edit(id=bytes(32)), fleet, "cannot be used"),
         (lambda: fleet.write_text("{"), fleet, "is damaged"),
-        (lambda: fleet.chmod(0o644), fleet, "other users can read the fleet's keys (mode 0644)"),
+        (lambda: fleet.chmod(0o644), fleet, "other accounts can read the fleet's keys (mode 0644)"),
         (marker.unlink, marker, "is missing"),
         (lambda: key.write_bytes(b"x"), key, "is damaged"),
     ]
@@ -513,7 +513,7 @@ async def test_a_socket_with_another_mode_group_or_kind_is_a_problem(tmp_path: P
     ]
     for shared in (0o777, 0o1777):
         os.chmod(tmp_path, shared)
-        assert "any user can replace" in (await socket_problems(case))[0].found
+        assert "any account can replace" in (await socket_problems(case))[0].found
     os.chmod(tmp_path, 0o700)
     found = await socket_problems(
         make_case(tmp_path, '[ingest]\nsocket_mode = "0666"\n', node=NodeFacts())
@@ -608,7 +608,7 @@ def test_doctor_does_not_advise_to_open_the_runtime_folder_of_another_user(
     monkeypatch.setattr(sockets, "try_to_connect", deny_connection)
     monkeypatch.setattr(os, "access", refuse)
     (found,) = sockets.check_client({"XDG_RUNTIME_DIR": str(tmp_path)}, tmp_path, running=False)
-    assert f"XDG_RUNTIME_DIR is {tmp_path}, which belongs to another user" in found.found
+    assert f"XDG_RUNTIME_DIR is {tmp_path}, which belongs to another account" in found.found
     assert "chmod" not in found.mend
 
 
@@ -651,7 +651,7 @@ async def test_a_running_node_examines_itself(tmp_path: Path) -> None:
         (
             Forbidden("S", "not for this user", "x"),
             "unknown",
-            "belongs to another user",
+            "belongs to another account",
             "sudo aggregator doctor",
         ),
         (

@@ -1,4 +1,5 @@
 """Reads a search: its words and filters (`query`), and the messages in a pasted text (`paste`).
 
-`likeness` compares those messages with errors, and `details` looks for a word in the context and log of a sample.
+`filters` is the table of all filters. `likeness` compares pasted messages with errors, and `details` looks for a word
+in the context and log of a sample.
 """

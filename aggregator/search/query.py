@@ -5,9 +5,10 @@ from collections.abc import Iterable
 from itertools import takewhile
 from typing import NamedTuple
 
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import BREAK
 
-FILTERS = ("environment", "service", "release", "machine", "severity")
+FILTERS = tuple(name for name, each in ERROR_FILTERS.items() if each.in_text)
 WORDS = 12  # a text with more was pasted, not typed
 COMPARED = 48  # words of a long text that an error must contain
 PAIRS = 8  # of one search

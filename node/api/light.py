@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 from msgspec.structs import replace
 
 from aggregator.issues.triage.orders import read_issue_name
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import rfc3339
 from node.api.errors.index import OwnErrors, UnknownNameError
 from node.api.errors.queries import NEARBY, ErrorList
@@ -50,7 +51,10 @@ class LightAnswers(ErrorList, LightState):
             raise UnknownNameError(f"{error}. A light node has only its own errors") from None
 
     async def _select(self, wanted: ErrorFilter, *, folded: bool) -> tuple[Selection, Matches]:
-        if wanted.state not in ("", self._index.usual.state):
+        asked = replace(wanted, state="") if wanted.state == self._index.usual.state else wanted
+        if not wanted.why_too_long() and any(
+            ERROR_FILTERS[name].about_issue for name in asked.list_filters()
+        ):
             raise self.make_refusal()
         return await super()._select(wanted, folded=folded)
 

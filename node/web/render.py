@@ -13,10 +13,10 @@ import jinja2
 from starlette.requests import Request
 from starlette.responses import HTMLResponse
 
-from aggregator import limits
 from aggregator.counts.affected import users
 from aggregator.counts.history import DAY
 from aggregator.counts.release_names import shorten_release
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import plural, restore
 from node.api.schemas.errors import Series
 from node.api.words import answers as words
@@ -153,6 +153,6 @@ cast("Any", _templates).globals.update(
     pattern_words=pattern_words,
     release_words=release_words,
     link=link,
-    severities=limits.SEVERITIES,
+    error_filters=ERROR_FILTERS,
     static_version=hashlib.sha256(b"".join(STATIC.values())).hexdigest()[:8],
 )

@@ -17,6 +17,7 @@ from aggregator.counts.trend import HOUR, Bins, Scope
 from aggregator.issues.first_seen import date_signature, find_first_seen
 from aggregator.occurrences.findings import Findings, Question
 from aggregator.occurrences.occurrence import make_id
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.query import WORDS as WORDS
 from aggregator.search.query import Pair
 from aggregator.state import Decision, kinds
@@ -269,8 +270,8 @@ class Search:
 
 def _add_filters(wanted: ErrorFilter, filters: list[Pair]) -> ErrorFilter:
     for key, value, *_ in filters:
-        if key == "severity" and (value := value.casefold()) not in limits.SEVERITIES:
-            raise BadFilterError(f"{value!r} is no severity: use one of {', '.join(limits.SEVERITIES)}")
+        if (choices := ERROR_FILTERS[key].choices) and (value := value.casefold()) not in choices:
+            raise BadFilterError(f"{value!r} is not a valid {key}: use one of {', '.join(choices)}")
         if (other := getattr(wanted, key)) and other.casefold() != value.casefold():
             raise BadFilterError(f"a search takes one {key}: remove {other!r} or {value!r}")
         wanted = replace(wanted, **{key: value})

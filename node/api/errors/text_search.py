@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from aggregator import limits
 from aggregator.counts.catalog import Entry, keep
 from aggregator.issues.knowledge import Knowledge
 from aggregator.search.details import ANY
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.likeness import Ranking
 from aggregator.search.paste import Paste, is_pasted, read_paste
 from aggregator.search.query import FILTERS, WORDS, Pair, find_pairs, read_words, remove_pairs, tidy
@@ -47,10 +47,10 @@ class TextSearch:
 
     async def _can_filter(self, entries: list[Entry], pair: Pair, pasted: bool) -> bool:
         """`db:5432` is no tag, because no sample has such a field."""
-        if pair.key == "severity" and pasted:
-            return pair.value.casefold() in limits.SEVERITIES  # a log line has its level there
         if pair.key in FILTERS:
-            return True
+            # A pasted log line may have its own level in a word such as `severity:error`.
+            choices = ERROR_FILTERS[pair.key].choices
+            return not (pasted and choices) or pair.value.casefold() in choices
         if pasted and ":" in pair.value:  # `ERROR:root:message`
             return False
         # A pasted log line may end with `order:48213`, and then that is one more value.

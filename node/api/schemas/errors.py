@@ -1,10 +1,12 @@
 """The JSON about errors: the filter, the list, one error, and totals."""
 
-from typing import Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import msgspec
 
 from aggregator import limits
+from aggregator.search.filters import ERROR_FILTERS
+from aggregator.search.query import FILTERS, find_pairs, tidy
 from node.api.schemas.code import CodeFacts
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 from node.api.schemas.patterns import PatternRow
@@ -13,14 +15,23 @@ from node.upgrade.fields import OldRow
 
 NOTE_HEADER = "aggregator-note"
 
+if TYPE_CHECKING:
 
-class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Which errors to list. An empty value selects all."""
+    class _Filters(msgspec.Struct, frozen=True):
+        def __getattr__(self, name: str) -> str: ...
 
-    state: str = ""  # as in `ErrorRow`, or `unmuted`, `resolved` or `active`; several with commas
-    service: str = ""
-    environment: str = ""
-    severity: str = ""
+else:
+    _Filters = msgspec.defstruct(
+        "_Filters", [(name, str, "") for name in ERROR_FILTERS], frozen=True, kw_only=True
+    )
+
+
+class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
+    """Which errors to list. It also has a field for each of the `ERROR_FILTERS`. An empty value selects all errors.
+
+    `state` may be `unmuted`, too, and may have several states with commas between them.
+    """
+
     limit: Annotated[int, msgspec.Meta(ge=0)] = 0
     page: Annotated[int, msgspec.Meta(ge=1)] = 1  # of `limit` rows
     text: str = ""  # words that must all occur, a pasted message, and filters such as service:shop
@@ -31,6 +42,20 @@ class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
     # A row can have thousands of machines. With `count` it names one only if there is no other.
     list_machines: Literal["all", "count", "none"] = "all"
+
+    def list_filters(self) -> list[str]:
+        """The names of the `ERROR_FILTERS` that are given, as fields or in the text."""
+        given = {name for name in ERROR_FILTERS if getattr(self, name)}
+        if ":" in self.text:
+            from aggregator.search.paste import (
+                is_pasted,
+            )  # It loads all readers of output, which is slow.
+
+            text = tidy(self.text)
+            given.update(
+                each.key for each in find_pairs(text, is_pasted=is_pasted(text)) if each.key in FILTERS
+            )
+        return [name for name in ERROR_FILTERS if name in given]
 
     def why_too_long(self) -> str:
         """Empty if the text is within its limit."""

@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
 from aggregator.upgrade.names import serve_old_names
@@ -69,16 +70,9 @@ def errors(
             f"{since} means seconds here. Did you mean --since '{since} {safe(words[0])}'?",
             file=sys.stderr,
         )
-    wanted = ErrorFilter(
-        state=state,
-        service=service,
-        environment=environment,
-        severity=severity,
-        limit=limit or (SHOWN if page or sys.stdout.isatty() else 0),
-        page=page or 1,
-        text=search_text(words),
-        **more,
-    )
+    more |= {"state": state, "service": service, "environment": environment, "severity": severity}
+    limit = limit or (SHOWN if page or sys.stdout.isatty() else 0)
+    wanted = ErrorFilter(limit=limit, page=page or 1, text=search_text(words), **more)
     if cli.as_json:
         return Answer(cli.node.errors(wanted), errors_table)
     found = cli.node.search(replace(wanted, list_machines="none"))
@@ -99,10 +93,10 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     if page.total and not page.rows:
         return f"The list has only {plural(pages, 'page')}."
     hint = f"\n{textwrap.fill(ONLY_SAMPLES, LINE)}\n{ONLY_RECENT}" if wanted.text else ""
-    if not page.rows and (wanted.service or wanted.release or wanted.machine or wanted.environment):
+    if not page.rows and any(not ERROR_FILTERS[name].choices for name in wanted.list_filters()):
         longer = "" if wanted.since or wanted.text else " For older errors: --since 30d"
         return f"No errors match. A filter needs the whole name.{longer}{hint}"
-    if not page.rows and (wanted.text or wanted.state or wanted.severity):
+    if not page.rows and (wanted.text or wanted.list_filters()):
         return f"No errors match.{hint}"
     lines = [errors_table(page.rows)]
     if not all(row.exact or row.kept_matching for row in page.rows):

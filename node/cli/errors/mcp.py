@@ -4,10 +4,11 @@ Whoever can make a program fail writes the text of its error. So each answer sta
 cannot guess, after a warning.
 """
 
+import inspect
 import secrets
 from collections.abc import Callable
 from importlib.util import find_spec
-from typing import Literal
+from typing import Any, Literal, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 from aggregator import __version__
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import ErrorFilter, ErrorRow
@@ -27,6 +29,8 @@ from node.cli.command import DONE, Cli, Problem, format_json
 from node.cli.errors.preview import explain_detail, explained_text
 from node.cli.fleet.role import require_full_node
 from node.config import ConfigError
+
+Tool = TypeVar("Tool", bound=Callable[..., str])
 
 TOOLS = ("search_errors", "show_error", "explain_error", "review_release", "ci_health", "count_machines")
 ROWS = 20  # on one page
@@ -61,12 +65,29 @@ def mcp(cli: Cli) -> int:
     return DONE
 
 
+def _with_filters(tool: Tool) -> Tool:
+    """Replace `**filters` in the signature and `{filters}` in the docstring, which the MCP library shows to agents."""
+    signature = inspect.signature(tool)
+    *parameters, _ = signature.parameters.values()
+    for name, each in ERROR_FILTERS.items():
+        if name not in signature.parameters:
+            kind = cast("Any", Literal)["", *each.choices] if each.choices else str
+            parameters.append(
+                inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default="", annotation=kind)
+            )
+    vars(tool)["__signature__"] = signature.replace(parameters=parameters)
+    lines = (f"`{name}`: {each.describe()}." for name, each in ERROR_FILTERS.items())
+    tool.__doc__ = inspect.cleandoc(tool.__doc__ or "").format(filters="\n".join(lines))
+    return tool
+
+
 class Tools:
     """The agent reads these docstrings."""
 
     def __init__(self, cli: Cli) -> None:
         self._cli = cli
 
+    @_with_filters
     def search_errors(
         self,
         text: str = "",
@@ -77,6 +98,7 @@ class Tools:
         environment: str = "",
         sort: Literal["trend", "new", "count", "last"] = "trend",
         page: int = 1,
+        **filters: Any,
     ) -> str:
         """List errors, 20 on a page, by default rising and new ones first.
 
@@ -84,18 +106,17 @@ class Tools:
         in titles, messages, functions, files, context and logs. It may have filters and tags: severity:high tier:gold.
         An event id, trace id, order number, tag or user:ID also finds single occurrences, which show_error opens.
         `since`: such as 1h, 7d, yesterday or 2026-12-26 (UTC); by default 24h, with text 30d.
+        {filters}
         """
+        # These four filters were released as positional arguments. Further filters need no argument of their own.
+        filters |= {
+            "service": service,
+            "release": release,
+            "machine": machine,
+            "environment": environment,
+        }
         wanted = ErrorFilter(
-            text=text,
-            since=since,
-            service=service,
-            release=release,
-            machine=machine,
-            environment=environment,
-            sort=sort,
-            page=page,
-            limit=ROWS,
-            list_machines="none",
+            text=text, since=since, sort=sort, page=page, limit=ROWS, list_machines="none", **filters
         )
         return as_data(lambda: self._search(wanted))
 

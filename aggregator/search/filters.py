@@ -3,22 +3,37 @@
 The help of the command line loads this file, so it may import only the standard library and `limits`.
 """
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from aggregator import limits
 
-STATES = ("new", "due", "waiting", "filed", "muted", "refused", "active", "resolved")
+STATES = {
+    "below-threshold": "has not occurred often enough to get an issue",
+    "due": "has reached its threshold, but has no issue yet",
+    "waiting": "is due, but a limit or a problem delays its issue",
+    "filed": "has an open or closed issue",
+    "muted": "gets no issue until the mute ends",
+    "refused": "gets no issue for another reason, which `show` gives",
+    "resolved": "was marked as fixed or its issue was closed, and has not returned",
+    "active": "is neither resolved nor muted",
+}
+# JSON and older nodes use these words. People mistake `new` for "first seen recently", so we only accept it.
+OLD_STATES = {"new": "below-threshold"}
 
 
 class Filter(NamedTuple):
     help: str
     metavar: str = "NAME"
-    choices: tuple[str, ...] = ()  # If there are none, the value is a name.
+    choices: Mapping[
+        str, str
+    ] = {}  # Each may have an explanation. If there are none, the value is a name.
     in_text: bool = True  # The text of a search may contain the filter, as in `service:shop`.
     about_issue: bool = False  # A light node refuses the filter, because it knows nothing about issues.
 
     def describe(self) -> str:
-        return f"{self.help}: {', '.join(self.choices)}" if self.choices else self.help
+        choices = [f"{name} ({meaning})" if meaning else name for name, meaning in self.choices.items()]
+        return f"{self.help}: {', '.join(choices)}" if choices else self.help
 
 
 # `node.api.errors.search` applies each filter.
@@ -27,6 +42,12 @@ ERROR_FILTERS = {
     "release": Filter("only errors in this release", "RELEASE"),
     "machine": Filter("only errors on this machine"),
     "environment": Filter("only errors in this environment, such as production"),
-    "severity": Filter("only errors of this severity", "SEVERITY", limits.SEVERITIES),
+    "severity": Filter("only errors of this severity", "SEVERITY", dict.fromkeys(limits.SEVERITIES, "")),
     "state": Filter("only errors in this state", "STATE", STATES, in_text=False, about_issue=True),
 }
+
+
+def spell_states(states: str, *, old: bool = False) -> str:
+    """Rewrite a list such as `due,new` with the words that people see, or with the `old` words."""
+    words = {new: former for former, new in OLD_STATES.items()} if old else OLD_STATES
+    return ",".join(words.get(each, each) for each in states.split(","))

@@ -20,6 +20,7 @@ from aggregator.occurrences.occurrence import read_name
 from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.records.traceback_text import request_and_task
+from aggregator.search.filters import spell_states
 from aggregator.signature import explain, sign
 from aggregator.signature.s1 import is_ci_job
 from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
@@ -61,7 +62,7 @@ def paging(request: Request, key: str, total: int, size: int) -> Paging:
 
 def errors(node: Client, request: Request) -> View | Response:
     given = {key: value.strip() for key, value in request.query_params.items() if value.strip()}
-    tab = given.get("state", "all" if "text" in given else "active")
+    tab = spell_states(given.get("state", "all" if "text" in given else "active"))
     fields = (
         {"sort": "trend", "since": "30d" if "text" in given or tab == "resolved" else "24h"}
         | given

@@ -19,6 +19,7 @@ from aggregator.client.counters import Counters
 from aggregator.client.settings import Settings
 from aggregator.notify import Notification
 from aggregator.records.record import ErrorRecord
+from aggregator.search.filters import OLD_STATES
 from node.api.client import Client
 from node.api.metrics import METRICS, PREFIX
 from node.api.server import control_application
@@ -85,6 +86,13 @@ def list_commands(parser, prefix="command aggregator"):
                 yield from (f"{prefix} {option} {choice}" for choice in action.choices or ())
 
 
+def list_old_states():
+    """`errors` accepts these words, although its choices do not show them."""
+    for word in OLD_STATES:
+        make_parser().parse_args(["errors", "--state", word])
+        yield f"command aggregator errors --state {word}"
+
+
 def list_fields(prefix, kind, outer=()):
     """The fields of a type, also nested ones, and the words that they may hold."""
     kind = kind if isinstance(kind, Type) else type_info(kind)
@@ -140,7 +148,7 @@ def list_json():
 
 def list_surface():
     entries = {*list_library(), *list_commands(make_parser()), *list_routes(), *list_json()}
-    entries |= {*list_variables(), *list_tools()}
+    entries |= {*list_variables(), *list_tools(), *list_old_states()}
     entries |= {f"command aggregator exec {option}" for option in re.findall(r"--\w[\w-]*", HELP)}
     for key, setting in SETTINGS.items():
         entries |= {f"setting {key}", *list_fields(f"setting {key}", setting.type)}

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import msgspec
 
 from aggregator import limits
-from aggregator.search.filters import ERROR_FILTERS
+from aggregator.search.filters import ERROR_FILTERS, spell_states
 from aggregator.search.query import FILTERS, find_pairs, tidy
 from node.api.schemas.code import CodeFacts
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
@@ -42,6 +42,10 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
     sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
     # A row can have thousands of machines. With `count` it names one only if there is no other.
     list_machines: Literal["all", "count", "none"] = "all"
+
+    def __post_init__(self) -> None:
+        # Rows have the old words, and an older node understands no others.
+        msgspec.structs.force_setattr(self, "state", spell_states(self.state, old=True))
 
     def list_filters(self) -> list[str]:
         """The names of the `ERROR_FILTERS` that are given, as fields or in the text."""

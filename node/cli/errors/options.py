@@ -1,6 +1,6 @@
 """The verb `errors` with its options. Help loads this file, so it needs only the standard library."""
 
-from aggregator.search.filters import ERROR_FILTERS
+from aggregator.search.filters import ERROR_FILTERS, spell_states
 from aggregator.search.filters import STATES as STATES
 from node.cli.parser import Verbs
 
@@ -22,8 +22,13 @@ def add_errors(verbs: Verbs) -> None:
         metavar="TIME",
     )
     for name, each in ERROR_FILTERS.items():
-        options = {"choices": each.choices, "type": str.lower} if each.choices else {}
+        parse = _parse_state if name == "state" else str.lower
+        options = {"choices": list(each.choices), "type": parse} if each.choices else {}
         verb.text(f"--{name}", each.describe(), metavar=each.metavar, **options)
     verb.number("--limit", "show at most N errors")
     verb.number("--page", "show this page of the list")
     verb.choice("--sort", "the order of the list", ("new", "count", "last", "trend"))
+
+
+def _parse_state(given: str) -> str:
+    return spell_states(given.lower())

@@ -71,7 +71,7 @@ def held_text(summary: Summary) -> str:
     ]
     lines = [table(("ERROR", "TIMES", "HELD BACK BY", "TITLE"), rows, "")]
     if more := summary.below_threshold - len({each.group for each in summary.held}):
-        lines.append(f"and {more:,} more: aggregator errors --state new")
+        lines.append(f"and {more:,} more: aggregator errors --state below-threshold")
     return "\n".join([*lines, "For an issue without waiting: aggregator refile ERROR"])
 
 

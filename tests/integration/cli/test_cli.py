@@ -168,10 +168,13 @@ async def test_errors_can_be_filtered(tmp_path: Path):
         muted = (await home.run("errors", "--json", "--state", "muted")).json
         shop = (await home.run("errors", "--json", "--service", "shop")).json
         wrong = await home.run("errors", "--state", "open")
+        for word in ("below-threshold", "new", "NEW"):
+            rare = (await home.run("errors", "--json", "--state", word)).json
+            assert [(row["signature"], row["state"]) for row in rare] == [(name(1), "new")]
     assert [row["signature"] for row in muted] == [name(4)]
     assert [row["signature"] for row in shop] == [name(1)]
     assert wrong.code == 2
-    assert "choose from 'new', 'due'" in wrong.err
+    assert "choose from 'below-threshold', 'due'" in wrong.err
 
 
 async def test_a_hostile_title_cannot_control_the_terminal(tmp_path: Path):

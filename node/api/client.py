@@ -11,10 +11,12 @@ from urllib.parse import quote, unquote, urlencode
 import msgspec
 
 from aggregator.pulls.causes.figures import FixReport
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import brief
 from node.api.schemas.decisions import USER_HEADER, DecisionRequest, Ruled
 from node.api.schemas.erase import Erased, EraseRequest
 from node.api.schemas.errors import (
+    FILTERS_HEADER,
     NOTE_HEADER,
     DecisionRow,
     Detail,
@@ -48,6 +50,8 @@ from node.pulls.schemas import PullRow
 T = TypeVar("T")
 
 ALL = ErrorFilter()
+# A node before version 0.9.0 does not name its filters, and knows only these.
+_OLD_FILTERS = "service,release,machine,environment,severity,state"
 SECONDS = 10.0  # for an answer; the node answers from memory
 LIST_SECONDS = 60.0  # for a list without a limit, which may have 100,000 errors
 BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
@@ -114,7 +118,7 @@ class Client:
             raise Refused(refusal)
         selection = urlencode(msgspec.to_builtins(wanted), errors="replace")
         try:
-            return self._ask(method, f"{path}?{selection}", answer, seconds=LIST_SECONDS)
+            return self._ask(method, f"{path}?{selection}", answer, seconds=LIST_SECONDS, wanted=wanted)
         except Refused as error:
             if str(error).endswith(("`$.text`", "or put them in quotes")):
                 raise Refused(
@@ -271,16 +275,24 @@ class Client:
         return self._ask("POST", "notify/chat", Notified, ChatTest(name), NOTIFY_SECONDS)
 
     def _ask(
-        self, method: str, path: str, answer: type[T], content: object = None, seconds: float = SECONDS
+        self,
+        method: str,
+        path: str,
+        answer: type[T],
+        content: object = None,
+        seconds: float = SECONDS,
+        wanted: ErrorFilter | None = None,
     ) -> T:
         body = msgspec.json.encode(content) if content is not None else b""
-        status, received = self._exchange(method, path, body, seconds)
+        status, head, received = self._exchange(method, path, body, seconds)
         if (status, received) == (404, b"Not Found"):  # the node lacks the route
             raise Refused(f"the running node is too old for this: {OTHER_VERSION}")
         if status >= 400:
             raise (NeedsFullNode if status == 421 else Refused)(_error_in(received))
         if status >= 300:
             raise Refused("that name does not exist")  # an empty name leads to another address
+        if wanted is not None:
+            _check_filters(wanted, _find_header(head, FILTERS_HEADER) or _OLD_FILTERS)
         try:
             return msgspec.json.decode(received, type=answer)
         except msgspec.DecodeError as error:
@@ -288,8 +300,8 @@ class Client:
                 f"the node's answer cannot be read ({brief(error)}): {OTHER_VERSION}"
             ) from None
 
-    def _exchange(self, method: str, path: str, body: bytes, seconds: float) -> tuple[int, bytes]:
-        """Status and body of the answer. A library would take longer to import than everything else together."""
+    def _exchange(self, method: str, path: str, body: bytes, seconds: float) -> tuple[int, bytes, bytes]:
+        """Status, head and body of the answer. A library would take longer to import than everything else together."""
         user = f"{USER_HEADER}: {quote(os.fsencode(self.user or name_user()))}\r\n" if body else ""
         request = (
             f"{method} /v1/{path} HTTP/1.0\r\nHost: node\r\n{user}Content-Length: {len(body)}\r\n\r\n"
@@ -311,9 +323,22 @@ class Client:
         length = re.search(rb"(?i)\ncontent-length: *(\d+)", head)
         if not status or (length and len(content) < int(length[1])):
             raise Silent(self.socket, "the node stopped in the middle of its answer", SEE_LOG)
-        if note := re.search(rf"(?i)\n{NOTE_HEADER}: *([^\r]*)", head.decode("latin-1")):
-            self.note = unquote(note[1])
-        return int(status[1]), content
+        self.note = _find_header(head, NOTE_HEADER) or self.note
+        return int(status[1]), head, content
+
+
+def _find_header(head: bytes, name: str) -> str:
+    found = re.search(rf"(?i)\n{name}: *([^\r]*)", head.decode("latin-1"))
+    return unquote(found[1]) if found else ""
+
+
+def _check_filters(wanted: ErrorFilter, known: str) -> None:
+    """Refuse the answer of an older node that has ignored a filter."""
+    unknown = ERROR_FILTERS.keys() - known.split(",")
+    if unknown and (ignored := [name for name in wanted.list_filters() if name in unknown]):
+        raise Refused(
+            f"the running node is too old to filter by {' or '.join(ignored)}: {OTHER_VERSION}"
+        )
 
 
 def name_user() -> str:

@@ -25,6 +25,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
+from aggregator.search.filters import ERROR_FILTERS
 from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
 from node.api.errors.index import UnknownNameError
@@ -33,7 +34,7 @@ from node.api.metrics import CONTENT_TYPE, CommonMetrics
 from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
 from node.api.schemas.decisions import USER_HEADER, DecisionRequest
 from node.api.schemas.erase import EraseRequest
-from node.api.schemas.errors import NOTE_HEADER, ErrorFilter
+from node.api.schemas.errors import FILTERS_HEADER, NOTE_HEADER, ErrorFilter
 from node.api.schemas.fleet import Ban, Rotate, SettingChange
 from node.api.schemas.issues import Panic
 from node.api.schemas.jobs import JobRemoval
@@ -206,8 +207,8 @@ def _error_handlers(errors: "ErrorList") -> Handlers:
         return msgspec.convert({**usual, **request.query_params}, OccurrenceFilter, strict=False)
 
     return {
-        ("GET", "errors"): lambda request: errors.errors(_filter_of(request)),
-        ("GET", "search"): lambda request: errors.search(_filter_of(request)),
+        ("GET", "errors"): lambda request: _with_filter_names(errors.errors(_filter_of(request))),
+        ("GET", "search"): lambda request: _with_filter_names(errors.search(_filter_of(request))),
         ("GET", "errors/{name}/occurrences"): lambda request: errors.occurrences(
             request.path_params["name"], read_filter(request)
         ),
@@ -241,6 +242,13 @@ async def _with_note(answer: object, note: str) -> Response:
     response = await _respond(answer)
     if note:
         response.headers[NOTE_HEADER] = quote(note, safe=" ,:;'")
+    return response
+
+
+async def _with_filter_names(answer: Awaitable[object]) -> Response:
+    """A node ignores unknown parameters, so a newer client needs these names to tell whether its filters applied."""
+    response = await _respond(await answer)
+    response.headers[FILTERS_HEADER] = ",".join(ERROR_FILTERS)
     return response
 
 

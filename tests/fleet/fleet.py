@@ -60,9 +60,15 @@ class Patient(Client):
     """A client that waits for a node as long as a test does."""
 
     def _ask(
-        self, method: str, path: str, answer: Any, content: object = None, seconds: float = PATIENCE
+        self,
+        method: str,
+        path: str,
+        answer: Any,
+        content: object = None,
+        seconds: float = PATIENCE,
+        **more: Any,
     ) -> Any:
-        return super()._ask(method, path, answer, content, max(seconds, PATIENCE))
+        return super()._ask(method, path, answer, content, max(seconds, PATIENCE), **more)
 
 
 class FleetNode(DaemonProcess):

@@ -14,6 +14,9 @@ from node.api.schemas.rules import RuleRow
 from node.upgrade.fields import OldRow
 
 NOTE_HEADER = "aggregator-note"
+FILTERS_HEADER = (
+    "aggregator-filters"  # It names the filters that the node knows, with commas between them.
+)
 
 if TYPE_CHECKING:
 

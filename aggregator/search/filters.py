@@ -44,6 +44,9 @@ ERROR_FILTERS = {
     "environment": Filter("only errors in this environment, such as production"),
     "severity": Filter("only errors of this severity", "SEVERITY", dict.fromkeys(limits.SEVERITIES, "")),
     "state": Filter("only errors in this state", "STATE", STATES, in_text=False, about_issue=True),
+    "assignee": Filter(
+        "only errors whose issue is assigned to this GitHub login", "LOGIN", about_issue=True
+    ),
 }
 
 

@@ -15,6 +15,7 @@ from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
 from aggregator.issues.first_seen import date_signature, find_first_seen
+from aggregator.issues.triage.lookups import find_assignees
 from aggregator.occurrences.findings import Findings, Question
 from aggregator.occurrences.occurrence import make_id
 from aggregator.search.filters import ERROR_FILTERS
@@ -22,7 +23,7 @@ from aggregator.search.query import WORDS as WORDS
 from aggregator.search.query import Pair
 from aggregator.state import Decision, kinds
 from aggregator.state.lookups import joined, peers_named
-from aggregator.state.outages import is_outage
+from aggregator.state.outages import is_outage, members_of
 from aggregator.state.shared import Entry as SharedEntry
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
@@ -178,12 +179,29 @@ class Search:
                 entries, lambda each: limits.SEVERITIES[each.severity] == wanted.severity
             )
         entries = yield from self._catalog.within(entries, scope)
+        if wanted.assignee:
+            assigned = yield from self._find_assigned(wanted.assignee)
+            entries = yield from keep(entries, lambda each: each.group in assigned)
         if wanted.state:
             entries = yield from self._in_lists(entries, wanted.state.split(","))
         if folded:
             rows = yield from self._errors.find_shared_rows()
             entries = yield from self._date_merged((yield from fold(entries, rows)), rows)
         return Selection(entries, scope, self.bins_from(scope.start))
+
+    def _find_assigned(self, login: str) -> Slowly[set[str]]:
+        """The groups whose issue is assigned to `login`, including merged errors and the errors of an outage."""
+        shared, errors, groups = self._known.shared, self._errors, set[str]()
+        login = login.removeprefix("@").casefold()
+        for subject, repository in list(shared.subjects(kinds.ASSIGNEES)):
+            yield
+            whole = errors.canonical(subject)
+            if login in map(str.casefold, find_assignees(shared, whole, repository)):
+                for group in set(map(errors.canonical, members_of(shared, whole))) or [whole]:
+                    yield
+                    if errors.whole_of(group) == whole:
+                        groups |= joined(shared, group)
+        return groups
 
     def _date_merged(self, entries: list[Entry], rows: dict[str, str]) -> Slowly[list[Entry]]:
         """Merged errors are as old as their oldest member, even if the filter does not select that member."""

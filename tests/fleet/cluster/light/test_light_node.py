@@ -35,6 +35,7 @@ PATTERN_ROUTES = {("GET", "/v1/patterns"): 200, ("POST", "/v1/patterns/match"): 
 FLEET_COMMANDS = (
     "invite", "machines", "rotate-key", "enable --github-repo acme/shop", "enable --ci",
     "disable", "disable --ci", "pause", "resume", "bundle --now", "notify --test",
+    "errors --assignee alice", "errors assignee:alice",
     "errors --state due", "show 6", "preview ERROR", "web --listen 0", "mcp", "mute ERROR", "merge --like a",
     "panic", "pulls list", "pulls try ERROR", "pulls train", "config set --fleet bundle.threshold 5",
     "doctor --model",

@@ -1,0 +1,66 @@
+"""The filters of the error list, and the words about a search that finds nothing."""
+
+import pytest
+
+from aggregator.state import Fact, FactKey, IssueState, merge_subject
+from aggregator.state.declaration import as_value
+from aggregator.state.triage import Assigned
+from tests.integration.search_world import World
+from tests.integration.view import NOW, REPOSITORY
+from tests.unit.factories import name
+
+
+@pytest.fixture
+def world(tmp_path):
+    return World(tmp_path)
+
+
+def assign(world, group, issue, *logins):
+    world.decide("assignees", f"{group} {REPOSITORY}", as_value(Assigned(issue, logins)))
+
+
+async def list_numbers(world, **wanted):
+    return sorted(number for number, _ in await world.found(**wanted))
+
+
+async def test_assignee_is_a_whole_login_in_any_letter_case(world):
+    for number in range(1, 5):
+        world.occur(number, 3, service=f"app{number}")
+    for number, logins in {1: ["Alice"], 2: ["bob", "Alice"], 3: []}.items():
+        world.file(number, 10 + number)
+        assign(world, name(number), 10 + number, *logins)
+    for login, numbers in {"alice": [1, 2], "@ALICE": [1, 2], "bob": [2], "ali": [], "@": []}.items():
+        assert await list_numbers(world, assignee=login) == numbers, login
+        assert await list_numbers(world, text=f"assignee:{login}") == numbers, login
+    assert await list_numbers(world, text="assignee:alice service:app2", state="filed") == [2]
+
+
+async def test_assignee_of_an_earlier_issue_does_not_count(world):
+    world.occur(1, 3)
+    world.file(1, 12)
+    assign(world, name(1), 11, "alice")
+    assert await world.found(assignee="alice") == []
+
+
+async def test_merged_errors_have_the_assignees_of_their_common_issue(world):
+    world.occur(1, 3)
+    world.occur(2, 4)
+    world.file(2, 12)
+    assign(world, name(2), 12, "alice")
+    world.decide("merge", merge_subject(name(1), name(2)), True)
+    [row] = (await world.page(assignee="alice")).rows
+    assert (row.members, row.matched, row.assignees) == (2, 7, ["alice"])
+
+
+async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own_issue(world):
+    cause = "db" * 8
+    for number in range(7):
+        world.occur(number, 5, cause=cause)
+    world.file(6, 3)
+    assign(world, name(6), 3, "bob")
+    await world.issues.outages.review()
+    world.known.shared.put_fact(FactKey(REPOSITORY, f"c1-{cause}"), Fact(IssueState.FILED, NOW, 8))
+    assign(world, f"c1-{cause}", 8, "alice")
+    for login, members in {"alice": 6, "bob": 1}.items():
+        [row] = (await world.page(assignee=login)).rows
+        assert (row.members, row.assignees) == (members, [login])

@@ -73,6 +73,13 @@ def find_pairs(text: str, *, is_pasted: bool) -> list[Pair]:
     return sorted(filter(None, pairs), key=lambda pair: pair.key not in FILTERS)[:PAIRS]
 
 
+def remove_issue_filters(given: str) -> str:
+    """The text for a search among occurrences, which would take a word such as `assignee:ann` for a tag."""
+    text = tidy(given)
+    pairs = (each for each in find_pairs(text, is_pasted=False) if each.key in FILTERS)
+    return remove_pairs(text, [each for each in pairs if ERROR_FILTERS[each.key].about_issue])
+
+
 def remove_pairs(text: str, pairs: Iterable[Pair]) -> str:
     rest = text
     for pair in sorted(pairs, key=lambda each: -each.start):

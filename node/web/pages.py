@@ -21,6 +21,7 @@ from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.records.traceback_text import request_and_task
 from aggregator.search.filters import spell_states
+from aggregator.search.query import remove_issue_filters
 from aggregator.signature import explain, sign
 from aggregator.signature.s1 import is_ci_job
 from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
@@ -91,6 +92,7 @@ def errors(node: Client, request: Request) -> View | Response:
         {
             "wanted": wanted,
             "tab": tab,
+            "occurrence_text": remove_issue_filters(wanted.text)[:1000],
             "found": found,
             "pages": pages,
             "is_empty": is_empty,

@@ -20,7 +20,7 @@ from aggregator.occurrences.findings import Findings, Question
 from aggregator.occurrences.occurrence import make_id
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.query import WORDS as WORDS
-from aggregator.search.query import Pair
+from aggregator.search.query import Pair, remove_issue_filters
 from aggregator.state import Decision, kinds
 from aggregator.state.lookups import joined, peers_named
 from aggregator.state.outages import is_outage, members_of
@@ -140,7 +140,7 @@ class Search:
         self, entries: list[Entry], wanted: ErrorFilter, start: float
     ) -> tuple[list[Entry], Matches]:
         """An occurrence must have the ids and tags of the text, and its message or its error the other words."""
-        keys = self.occurrences.read_keys(wanted.text)
+        keys = self.occurrences.read_keys(remove_issue_filters(wanted.text))
         if not keys.terms:
             return [], Matches()
         question = Question(terms=keys.terms, since=make_id(start))
@@ -192,6 +192,11 @@ class Search:
     def _find_assigned(self, login: str) -> Slowly[set[str]]:
         """The groups whose issue is assigned to `login`, including merged errors and the errors of an outage."""
         shared, errors, groups = self._known.shared, self._errors, set[str]()
+        # The feature `resolve` came in the same release as the sharing of assignees.
+        if outdated := errors.name_filers_without("resolve"):
+            raise BadFilterError(
+                f"the node on {outdated[0]} creates the issues, but is too old to share their assignees: upgrade it"
+            )
         login = login.removeprefix("@").casefold()
         for subject, repository in list(shared.subjects(kinds.ASSIGNEES)):
             yield

@@ -36,6 +36,7 @@ from node.api.schemas.rules import RuleRow
 from node.api.words.answers import period_note
 from node.api.words.markdown import error_markdown, heading_row
 from node.api.words.patterns import pattern_steps
+from node.api.words.search import explain_no_match
 from node.web.render import View, link, problem, split_title
 from node.web.stack import log_of, split_frame, stack_of
 
@@ -87,6 +88,10 @@ def errors(node: Client, request: Request) -> View | Response:
         not found.rows
         and not node.search(ErrorFilter(since=f"{KEPT_DAYS}d", limit=1, list_machines="none")).total
     )
+    where = "" if tab == "all" else "in this tab"
+    no_match = (
+        "" if found.rows else explain_no_match(msgspec.structs.replace(wanted, state=""), found, where)
+    )
     return View(
         "errors",
         {
@@ -96,6 +101,7 @@ def errors(node: Client, request: Request) -> View | Response:
             "found": found,
             "pages": pages,
             "is_empty": is_empty,
+            "no_match": no_match,
             "releases": _list_latest_releases(node, wanted),
             "period_note": period_note(wanted.since),
         },

@@ -137,6 +137,7 @@ def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
     for path, status, text in (
         ("/?page=99", 200, "Page 2 of 2"),
         ("/?text=nowhere", 200, "No errors match"),
+        ("/?service=none&since=7d", 200, "No errors in this tab match the service"),
         ("/?since=soon", 400, "such as 1h"),
         ("/?sort=best", 400, "wrong filter"),
         ("/errors/s1-none", 404, "there is no error"),
@@ -277,7 +278,9 @@ async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
         }
         assert all(tool.annotations.read_only_hint for tool in tools)
         [found] = json.loads(await read("search_errors", text=name(1)))["errors"]
-        assert "only some occurrences" in json.loads(await read("search_errors", text="nowhere"))["note"]
+        assert "only some occurrences" in json.loads(await read("search_errors", text="97731"))["note"]
+        note = json.loads(await read("search_errors", assignee="ann", state="below-threshold"))["note"]
+        assert note.startswith('No errors match the state "below-threshold" and the assignee "ann"')
         assert error(1)["message"] in await read("show_error", name=found["name"])
         assert "has not reached its threshold" in await read("explain_error", name=found["name"])
         assert json.loads(await read("review_release"))["releases"] == []

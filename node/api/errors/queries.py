@@ -122,6 +122,7 @@ class ErrorList:
             repositories=sorted(repositories),
             exact=is_exact,
             reach=matches.reach,
+            lookback=round(self._settings.config.bundle.lookback),
         )
 
     async def _catch_up(self) -> None:

@@ -152,6 +152,7 @@ class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     new_by_release: dict[str, int]  # the releases that brought the most new errors
     repositories: list[str] = []  # that get the issues of the fleet
     reach: Reach | None = None  # if the text was searched in occurrences
+    lookback: int = 86_400  # The list covers this many seconds unless the filter has `since` or `text`.
 
 
 class Series(msgspec.Struct, frozen=True):

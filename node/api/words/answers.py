@@ -60,9 +60,8 @@ SHARES = 6  # names in one line
 AT_LEAST = "≥ means at least: the SDK drops repeats. See Dedupe in docs/sentry.md."
 INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
 ONLY_SAMPLES = (
-    "Users, tags and filters need whole names and no space, as in user:Kim1, tenant:north or environment:production. "
-    "A frequent error keeps only some occurrences, for seven days. So an id may be in none of them. "
-    "Search for the whole message instead."
+    "A frequent error keeps only some occurrences, for seven days, so an id or a tag may be missing from them. "
+    "Try the whole message instead."
 )
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 

@@ -10,7 +10,6 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
 from aggregator.upgrade.names import serve_old_names
@@ -26,8 +25,6 @@ from node.api.words.answers import (
     COUNTING,
     INEXACT,
     NAME,
-    ONLY_RECENT,
-    ONLY_SAMPLES,
     ago,
     bound_sign,
     environments_of,
@@ -38,6 +35,7 @@ from node.api.words.answers import (
     state_text,
 )
 from node.api.words.occurrences import kept_text
+from node.api.words.search import explain_no_match
 from node.cli.command import Answer, Cli
 from node.cli.errors.occurrences import reach_lines, rows_table
 from node.cli.tables import GAP, fields, table
@@ -92,12 +90,9 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     pages = math.ceil(page.total / wanted.limit) if wanted.limit else 1
     if page.total and not page.rows:
         return f"The list has only {plural(pages, 'page')}."
-    hint = f"\n{textwrap.fill(ONLY_SAMPLES, LINE)}\n{ONLY_RECENT}" if wanted.text else ""
-    if not page.rows and any(not ERROR_FILTERS[name].choices for name in wanted.list_filters()):
-        longer = "" if wanted.since or wanted.text else " For older errors: --since 30d"
-        return f"No errors match. A filter needs the whole name.{longer}{hint}"
-    if not page.rows and (wanted.text or wanted.list_filters()):
-        return f"No errors match.{hint}"
+    if not page.rows and (wanted.text or wanted.since or wanted.list_filters()):
+        longer = "" if wanted.since or wanted.text else "\nTo look further back, add --since 30d."
+        return textwrap.fill(explain_no_match(wanted, page), LINE, break_on_hyphens=False) + longer
     lines = [errors_table(page.rows)]
     if not all(row.exact or row.kept_matching for row in page.rows):
         lines.append(textwrap.fill(INEXACT, LINE))

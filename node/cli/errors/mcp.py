@@ -21,10 +21,11 @@ from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import ErrorFilter, ErrorRow
 from node.api.schemas.releases import ReleaseFilter
-from node.api.words.answers import ONLY_RECENT, ONLY_SAMPLES, change_text, state_text
+from node.api.words.answers import change_text, state_text
 from node.api.words.markdown import error_markdown
 from node.api.words.occurrences import kept_text, message_text, reach_text
 from node.api.words.releases import list_groups
+from node.api.words.search import explain_no_match
 from node.cli.command import DONE, Cli, Problem, format_json
 from node.cli.errors.preview import explain_detail, explained_text
 from node.cli.fleet.role import require_full_node
@@ -204,7 +205,7 @@ class Tools:
             }
             for row in found.rows
         ]
-        note = {"note": f"{ONLY_RECENT} {ONLY_SAMPLES}"} if wanted.text and not found.total else {}
+        note = {} if found.total else {"note": explain_no_match(wanted, found)}
         note |= {"missing": missing} if (missing := reach_text(found.reach)) else {}
         return format_json({"total": found.total, "page": wanted.page, "errors": rows, **note}, -1)
 

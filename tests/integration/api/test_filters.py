@@ -5,6 +5,8 @@ import pytest
 from aggregator.state import Fact, FactKey, IssueState, merge_subject
 from aggregator.state.declaration import as_value
 from aggregator.state.triage import Assigned
+from node.api.schemas.errors import ErrorFilter
+from node.api.words.search import explain_no_match
 from tests.integration.search_world import World
 from tests.integration.view import NOW, REPOSITORY
 from tests.unit.factories import name
@@ -64,3 +66,26 @@ async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own
     for login, members in {"alice": 6, "bob": 1}.items():
         [row] = (await world.page(assignee=login)).rows
         assert (row.members, row.assignees) == (members, [login])
+
+
+@pytest.mark.parametrize(
+    ("wanted", "text"),
+    [
+        ({}, "No errors occurred in the last 24 hours."),
+        ({"text": "timeout"}, 'No errors match "timeout" in the last 30 days.'),
+        ({"text": '"no route"', "since": "90d"}, 'No errors match "no route" in the last 30 days.'),
+        ({"text": "a\x1b\nb", "since": "1h"}, 'No errors match "a\ufffd b" in the last hour.'),
+        ({"change": "rising", "since": "yesterday"}, "No rising errors occurred since yesterday."),
+        (
+            {"state": "new", "since": "7d"},
+            'No errors match the state "below-threshold" in the last 7 days.',
+        ),
+        (
+            {"text": "release:2", "service": "shop"},
+            'No errors match "release:2" and the service "shop" in the last 30 days. '
+            "A filter by service or release needs the whole name.",
+        ),
+    ],
+)
+async def test_empty_result_names_the_search_its_period_and_only_the_given_filters(world, wanted, text):
+    assert explain_no_match(ErrorFilter(**wanted), await world.page(**wanted)) == text

@@ -286,6 +286,6 @@ async def test_cleared_index_keeps_no_text_and_reads_the_remaining_samples(shop)
 
 async def test_empty_result_says_that_only_some_occurrences_are_kept(shop):
     for wanted in ({"text": "977"}, {"text": "977", "service": "shop"}):
-        assert "A frequent error keeps only some" in page_text(
-            await shop.page(**wanted), ErrorFilter(**wanted)
+        assert "A frequent error keeps only some" in " ".join(
+            page_text(await shop.page(**wanted), ErrorFilter(**wanted)).split()
         )

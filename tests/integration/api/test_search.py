@@ -263,7 +263,9 @@ async def test_search_finds_what_people_paste(world):
 async def test_mistyped_filter_does_not_say_that_all_is_well(world, key):
     world.occur(1, 1, releases={"2.1.0": 1})
     wanted = {key: "2.1"}
-    assert "needs the whole name" in page_text(await world.page(**wanted), ErrorFilter(**wanted))
+    assert "needs the whole name" in " ".join(
+        page_text(await world.page(**wanted), ErrorFilter(**wanted)).split()
+    )
 
 
 def test_steady_error_has_a_flat_trend():

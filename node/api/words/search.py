@@ -1,0 +1,46 @@
+"""Says what a search that found nothing has looked for. The command line, the web page and MCP share these words."""
+
+import time
+
+from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.search.filters import ERROR_FILTERS, spell_states
+from aggregator.search.query import unwrap
+from aggregator.text import join_with_and, plural, truncate
+from aggregator.times import read_duration, seconds_since
+from node.api.schemas.errors import ErrorFilter, ErrorPage
+from node.api.words.answers import ONLY_SAMPLES, safe
+
+_QUOTED = 60  # bytes of a search text or a value
+_UNITS = (("day", DAY), ("hour", 3_600), ("minute", 60))
+
+
+def explain_no_match(wanted: ErrorFilter, page: ErrorPage, where: str = "") -> str:
+    """`where` follows the word "errors", as in "No errors in this tab"."""
+    terms = [_quote(unwrap(wanted.text))] if wanted.text else []
+    for name in ERROR_FILTERS:
+        if value := getattr(wanted, name):
+            terms.append(f"the {name} {_quote(spell_states(value) if name == 'state' else value)}")
+    subject = " ".join(filter(None, ["No", wanted.change, "errors", where]))
+    verb = f"match {join_with_and(terms)}" if terms else "occurred"
+    sentences = [f"{subject} {verb} {_describe_period(wanted, page)}."]
+    if names := [name for name in wanted.list_filters() if not ERROR_FILTERS[name].choices]:
+        sentences.append(f"A filter by {' or '.join(names)} needs the whole name.")
+    if page.reach:  # The text has an id or a tag.
+        sentences.append(ONLY_SAMPLES)
+    return " ".join(sentences)
+
+
+def _quote(text: str) -> str:
+    return f'"{safe(truncate(" ".join(text.split()), _QUOTED))}"'
+
+
+def _describe_period(wanted: ErrorFilter, page: ErrorPage) -> str:
+    since, longest = wanted.since.strip(), KEPT_DAYS * DAY
+    seconds = seconds_since(since, time.time()) if since else longest if wanted.text else page.lookback
+    if since and seconds < longest and not read_duration(since):
+        return f"since {safe(since)}"
+    seconds = round(min(seconds, longest))
+    fitting = (each for each in _UNITS if not seconds % each[1])
+    unit, length = next(fitting, ("second", 1))
+    period = "24 hours" if seconds == DAY else plural(seconds // length, unit).removeprefix("1 ")
+    return f"in the last {period}"

@@ -61,6 +61,6 @@ def decide(
         environment=until_environment,
     )
     decided = cli.node.decide(request)
-    count, until = len(decided.decisions), f" {mute_text(decided.value)}" if seconds else ""
+    count, until = len(decided.decisions), f" {mute_text(decided.value)}" if seconds or given else ""
     effects = EFFECTS_ON_MANY if further and count > 1 else EFFECTS
     return Answer(decided, effects[action].format(decided.subject[:NAME], count=count, until=until))

@@ -31,8 +31,8 @@ def checks() -> set[str]:
 
 
 def test_every_command_is_documented() -> None:
-    names = verbs(make_parser())
-    assert [name for name in names if not re.search(rf"`{name}[ `\[]", text("cli.md"))] == []
+    names, page = verbs(make_parser()), text("reference/commands.md")
+    assert [name for name in names if not re.search(rf"`(aggregator )?{name}[ `]", page)] == []
 
 
 def test_every_check_of_doctor_is_documented() -> None:

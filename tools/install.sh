@@ -104,7 +104,7 @@ files() {
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
     put systemd/tmpfiles.conf "$lib/tmpfiles.d/error-aggregator.conf"
     # Both READMEs have one name here: the later one stays.
-    for each in docs/*.md docs/*.png docs/reference/* docs/third-party/* README.md CHANGELOG.md NOTICES.md SECURITY.md; do put "$each" "$docs/${each#docs/}"; done
+    for each in docs/*.md docs/*.png docs/guide/* docs/reference/* docs/third-party/* README.md CHANGELOG.md NOTICES.md SECURITY.md; do put "$each" "$docs/${each#docs/}"; done
     put docs/README.md "$docs/contents.md"
     find configs -type f | while read -r each; do put "$each" "$share/${each#configs/}"; done
     if [ -e "$dest$config" ]; then

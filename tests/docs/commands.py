@@ -6,12 +6,18 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).parents[2]
+# The pages of the guide are in the order in which a user reads them, and in which the test plays them.
+GUIDE = [
+    ROOT / "docs" / name
+    for name in re.findall(r"guide/[\w-]+\.md", (ROOT / "docs/README.md").read_text())
+]
 PAGES = [
     ROOT / "README.md",
+    *GUIDE,
     *sorted((ROOT / "docs").glob("*.md")),
     *sorted((ROOT / "docs/reference").glob("*.md")),
 ]
-_BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 # Commands that cannot run within a test, by the beginning of the line, with the reason.
 ELSEWHERE = {
@@ -51,7 +57,7 @@ class Command(NamedTuple):
 
 
 def blocks(kind: str, page: Path) -> list[str]:
-    return [text for language, text in _BLOCK.findall(page.read_text()) if language == kind]
+    return [text for language, text in BLOCK.findall(page.read_text()) if language == kind]
 
 
 def commands(page: Path) -> Iterator[Command]:

@@ -1,4 +1,4 @@
-"""Runs the commands of README and docs. Those of the README run in every test run, all others only with `make slow`."""
+"""Runs the commands of the README, and with `make slow` the commands of the reference. test_guide.py runs the guide."""
 
 import re
 import tempfile
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from node.config import load
-from tests.docs.commands import ELSEWHERE, PAGES, ROOT, Command, blocks, commands, elsewhere
+from tests.docs.commands import ELSEWHERE, GUIDE, PAGES, ROOT, Command, blocks, commands, elsewhere
 from tests.docs.world import World
 from tests.fleet.shop import eventually
 
@@ -89,7 +89,9 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Generator[World]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("page", [each for each in PAGES if each != README], ids=lambda page: page.stem)
+@pytest.mark.parametrize(
+    "page", [each for each in PAGES if each not in (README, *GUIDE)], ids=lambda page: page.stem
+)
 def test_commands_of_the_docs_run(world: World, page: Path) -> None:
     for command in runnable(page):
         if "init" in command.line or "join" in command.line:

@@ -8,16 +8,7 @@ import aggregator
 HEAD = """\
 # The library
 
-The Python library reports the errors of a program to the node of its machine. Install it with `pip install .` in a
-clone of this repository. A program needs one call:
-
-```python
-import aggregator
-
-aggregator.install(service="shop", release="1.4.2")
-```
-
-The program then reports
+[The guide](guide/python.md) shows how to set up the Python library. After `aggregator.install()`, a program reports
 
 - every uncaught exception, including those in threads, asyncio tasks, and workers of `multiprocessing` or joblib
 - a failure that a framework such as Typer, Hydra or Streamlit prints itself, and a `CommandError` that ends a command
@@ -26,8 +17,7 @@ The program then reports
 - every error that it logs with `logging`, loguru or structlog: `logger.error("…")`, `logger.exception("…")`
 - every request and background task that fails
 
-Put these lines where the program starts: in the module of a Flask, FastAPI, Starlette or Celery application, at the
-end of Django's `settings.py`, beside RQ's jobs, or in a notebook's first cell. Any server works. For tests, run
+For RQ, put the call beside the jobs, and in a notebook into the first cell. Any web server works. For tests, run
 `pytest -p aggregator.client.pytest_plugin`.
 
 `make compatibility` runs [58 situations that we chose](../tests/compatibility/results.md) with default settings. The

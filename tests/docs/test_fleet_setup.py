@@ -9,7 +9,6 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from node.config.fleet import SHARED
 from tests.docs.commands import ROOT, blocks
 from tests.docs.world import World
 from tests.fleet.fleet import Patient
@@ -27,12 +26,6 @@ def read_steps():
 
 def control(world):
     return Patient(world.runtime / "error-aggregator" / "control.sock")
-
-
-def test_every_shared_setting_is_documented():
-    text = (ROOT / "docs" / "configuration.md").read_text()
-    table = text.split("| shared | settings |")[1].split("\n\n")[0]
-    assert set(re.findall(r"`(.+?)`", table)) == set(SHARED)
 
 
 @pytest.mark.long

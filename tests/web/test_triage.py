@@ -185,7 +185,8 @@ def test_long_pasted_message_finds_its_error_and_an_empty_result_says_why(visit,
     page = visit("/")
     for text, expected in (
         (message.format(77_001), "could not be shipped"),
-        ("zeppelin", "keeps only some occurrences"),
+        ("zeppelin", 'No errors match "zeppelin" in the last 30 days.'),
+        ("97731", "keeps only some occurrences"),
     ):
         page.locator("#search").fill(text)
         with page.expect_navigation():

@@ -20,6 +20,7 @@ UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
 SHORT_REASONS = {
     Reason.DUE.name: "due",
     Reason.EXCLUDED.name: "no issue",
+    Reason.OVERFLOW.name: "no issue",
     Reason.BROWSER_EXTENSION.name: "extension",
     Reason.FILING_OFF.name: "issues off",
     Reason.NO_ROUTE.name: "no repository",

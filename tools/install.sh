@@ -161,7 +161,7 @@ uninstall() {
     if here && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
     if here; then rm -rf /run/error-aggregator; fi
     echo "left, to be removed by hand: /etc/error-aggregator (configuration), /var/lib/error-aggregator (key, fleet, counts),"
-    echo "/var/spool/error-aggregator (records that wait), /etc/credstore/error-aggregator.* (tokens), user error-aggregator"
+    echo "/var/spool/error-aggregator (records that wait), /etc/credstore/error-aggregator.* (tokens), the account error-aggregator"
 }
 
 work=$(mktemp -d)

@@ -76,8 +76,20 @@ def find_pairs(text: str, *, is_pasted: bool) -> list[Pair]:
 def remove_issue_filters(given: str) -> str:
     """The text for a search among occurrences, which would take a word such as `assignee:ann` for a tag."""
     text = tidy(given)
-    pairs = (each for each in find_pairs(text, is_pasted=False) if each.key in FILTERS)
-    return remove_pairs(text, [each for each in pairs if ERROR_FILTERS[each.key].about_issue])
+    return remove_pairs(text, _find_issue_filters(text))
+
+
+def turn_issue_filters_into_tags(given: str) -> str:
+    """Rewrite a word such as `assignee:ann` as `tags.assignee:ann`."""
+    text = tidy(given)
+    for pair in sorted(_find_issue_filters(text), key=lambda each: -each.start):
+        text = f"{text[: pair.start]}tags.{text[pair.start :]}"
+    return text
+
+
+def _find_issue_filters(text: str) -> list[Pair]:
+    pairs = find_pairs(text, is_pasted=False)
+    return [each for each in pairs if each.key in FILTERS and ERROR_FILTERS[each.key].about_issue]
 
 
 def remove_pairs(text: str, pairs: Iterable[Pair]) -> str:

@@ -20,7 +20,7 @@ from aggregator.occurrences.findings import Findings, Question
 from aggregator.occurrences.occurrence import make_id
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.query import WORDS as WORDS
-from aggregator.search.query import Pair, remove_issue_filters
+from aggregator.search.query import Pair, remove_issue_filters, tidy, turn_issue_filters_into_tags
 from aggregator.state import Decision, kinds
 from aggregator.state.lookups import joined, peers_named
 from aggregator.state.outages import is_outage, members_of
@@ -115,6 +115,16 @@ class Search:
     ) -> tuple[Selection, Matches]:
         if refusal := wanted.why_too_long():
             raise BadFilterError(refusal)
+        selection, matches = await self._search(wanted, folded)
+        # A word such as `assignee:ann` names a filter, but existing searches use it to find a tag.
+        if (text := turn_issue_filters_into_tags(wanted.text)) != tidy(wanted.text):
+            tagged, tag_matches = await self._search(replace(wanted, text=text), folded)
+            if tagged.entries:
+                entries = {each.signature: each for each in (*tagged.entries, *selection.entries)}
+                return tagged._replace(entries=list(entries.values())), tag_matches
+        return selection, matches
+
+    async def _search(self, wanted: ErrorFilter, folded: bool) -> tuple[Selection, Matches]:
         text, filters = wanted.text.strip(), list[Pair]()
         start = self._find_start(wanted.since or (f"{KEPT_DAYS}d" if text else ""))
         entries = await self.list_entries()

@@ -78,7 +78,6 @@ def test_node_filters_by_the_assignees_that_an_older_machine_has_read_on_github(
     reader.wait_linked(filer)
     filer.report_now([error(1, count=3, context={"tags": {"order": "48213"}})])
     wait_for(lambda: filer.control.bundle(dry_run=False).created)
-    filer.report_now([error(2, context={"tags": {"assignee": "alice", "order": "48213"}})])
     shop.act("assign", 1, assignees=["alice"])
     wait_for(lambda: filer.ask_for_bundle() or list_names(reader, "--assignee", "@Alice") == [name(1)])
 
@@ -88,14 +87,18 @@ def test_node_filters_by_the_assignees_that_an_older_machine_has_read_on_github(
         ]
 
     wait_for(lambda: list_matches("48213 assignee:alice") == [(name(1), 1)])
-    wait_for(lambda: list_matches("tags.assignee:alice") == [(name(2), 1)])
-    for login, count in {"alice": 1, "bob": 0}.items():
-        listed = reader.run("occurrences", name(2), f"assignee:{login}", "--json")
-        assert json.loads(listed)["matching"] == count
     with web_process(reader) as printed:
         page = read_page(printed, text="48213 assignee:alice", list="1").text
     assert f'href="/errors/{name(1)}?text=48213#' in page
-    assert name(2) not in page
+
+    # Searches for a tag with this name worked before the filter existed.
+    filer.report_now([error(2, context={"tags": {"assignee": "alice", "order": "48213"}})])
+    wait_for(lambda: list_matches("tags.assignee:alice") == [(name(2), 1)])
+    assert dict(list_matches("assignee:alice")).keys() == {name(1), name(2)}
+    assert list_names(reader, "--assignee", "alice") == [name(1)]
+    for login, count in {"alice": 1, "bob": 0}.items():
+        listed = reader.run("occurrences", name(2), f"assignee:{login}", "--json")
+        assert json.loads(listed)["matching"] == count
 
 
 def test_machine_that_shares_no_assignees_is_named(tmp_path, stack, shop):

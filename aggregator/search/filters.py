@@ -25,9 +25,8 @@ OLD_STATES = {"new": "below-threshold"}
 class Filter(NamedTuple):
     help: str
     metavar: str = "NAME"
-    choices: Mapping[
-        str, str
-    ] = {}  # Each may have an explanation. If there are none, the value is a name.
+    # Each choice may have an explanation. A filter without choices takes a name.
+    choices: Mapping[str, str] = {}
     in_text: bool = True  # The text of a search may contain the filter, as in `service:shop`.
     about_issue: bool = False  # A light node refuses the filter, because it knows nothing about issues.
 

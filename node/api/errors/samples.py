@@ -92,8 +92,9 @@ def _name_samples(samples: Iterable[Sample]) -> Iterable[_Named]:
 
 
 async def _convert(services: CommonServices, named: _Named) -> Occurrence:
-    """Raises `BadRecord` and `ValidationError`. An earlier release may have redacted less, so the record is redacted again."""
+    """Raises `BadRecord` and `ValidationError`."""
     id, dated, sample, record = named
+    # An earlier release may have redacted less, so the record is redacted again.
     plain = msgspec.to_builtins(replace(record, logs=record.logs[-limits.CONTEXT_ITEMS :]))
     record = msgspec.convert(await trio.to_thread.run_sync(redact_value, plain), ErrorRecord)
     error = Seen(

@@ -14,9 +14,8 @@ from node.api.schemas.rules import RuleRow
 from node.upgrade.fields import OldRow
 
 NOTE_HEADER = "aggregator-note"
-FILTERS_HEADER = (
-    "aggregator-filters"  # It names the filters that the node knows, with commas between them.
-)
+# This header names the filters that the node knows, with commas between them.
+FILTERS_HEADER = "aggregator-filters"
 
 if TYPE_CHECKING:
 
@@ -54,9 +53,8 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
         """The names of the `ERROR_FILTERS` that are given, as fields or in the text."""
         given = {name for name in ERROR_FILTERS if getattr(self, name)}
         if ":" in self.text:
-            from aggregator.search.paste import (
-                is_pasted,
-            )  # It loads all readers of output, which is slow.
+            # This module loads all readers of output, which is slow.
+            from aggregator.search.paste import is_pasted
 
             text = tidy(self.text)
             given.update(

@@ -233,9 +233,8 @@ def issues_text(status: Status) -> str:
         return f"off; to create them: {TURN_ON}"
     if status.filing.candidates and not status.settled:
         return "on; looking for other machines first, which takes up to two minutes"
-    why_not = (
-        "" if filing.trouble else "; to see why: aggregator leader"
-    )  # `problems_in` names the trouble.
+    # If this machine has trouble, `problems_in` already gives the reason.
+    why_not = "" if filing.trouble else "; to see why: aggregator leader"
     return f"on, but no machine can create them{why_not}"
 
 

@@ -4,13 +4,16 @@ import time
 
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.search.filters import ERROR_FILTERS, spell_states
-from aggregator.search.query import unwrap
+from aggregator.search.query import find_pairs, remove_pairs, unwrap
 from aggregator.text import join_with_and, plural, truncate
 from aggregator.times import read_duration, seconds_since
 from node.api.schemas.errors import ErrorFilter, ErrorPage
 from node.api.words.answers import ONLY_SAMPLES, safe
 
 _QUOTED = 60  # bytes of a search text or a value
+_ONLY_SOME_WORDS = (
+    "A search for words reads only a few occurrences of each error, so try the whole message."
+)
 _UNITS = (("day", DAY), ("hour", 3_600), ("minute", 60))
 
 
@@ -23,11 +26,22 @@ def explain_no_match(wanted: ErrorFilter, page: ErrorPage, where: str = "") -> s
     subject = " ".join(filter(None, ["No", wanted.change, "errors", where]))
     verb = f"match {join_with_and(terms)}" if terms else "occurred"
     sentences = [f"{subject} {verb} {_describe_period(wanted, page)}."]
-    if names := [name for name in wanted.list_filters() if not ERROR_FILTERS[name].choices]:
-        sentences.append(f"A filter by {' or '.join(names)} needs the whole name.")
+    given = {name: ERROR_FILTERS[name] for name in wanted.list_filters()}
+    names = [name for name, each in given.items() if not each.choices]
+    if of_issue := [name for name in names if given[name].about_issue]:
+        sentences.append(f"Only an error with an issue can match a filter by {' or '.join(of_issue)}.")
+    if of_error := [name for name in names if name not in of_issue]:
+        sentences.append(f"A filter by {' or '.join(of_error)} needs the whole name.")
+    return " ".join(filter(None, [*sentences, _advise_on_text(wanted.text, page)]))
+
+
+def _advise_on_text(text: str, page: ErrorPage) -> str:
+    pairs = [each for each in find_pairs(text, is_pasted=False) if each.key in ERROR_FILTERS]
+    if misplaced := [each.key for each in pairs if not ERROR_FILTERS[each.key].in_text]:
+        return f"The search text cannot filter by {misplaced[0]}. Use the option or filter of that name."
     if page.reach:  # The text has an id or a tag.
-        sentences.append(ONLY_SAMPLES)
-    return " ".join(sentences)
+        return ONLY_SAMPLES
+    return _ONLY_SOME_WORDS if remove_pairs(text, pairs).strip(' "') else ""
 
 
 def _quote(text: str) -> str:

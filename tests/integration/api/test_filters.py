@@ -11,6 +11,8 @@ from tests.integration.search_world import World
 from tests.integration.view import NOW, REPOSITORY
 from tests.unit.factories import name
 
+WORDS = " A search for words reads only a few occurrences of each error, so try the whole message."
+
 
 @pytest.fixture
 def world(tmp_path):
@@ -72,9 +74,12 @@ async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own
     ("wanted", "text"),
     [
         ({}, "No errors occurred in the last 24 hours."),
-        ({"text": "timeout"}, 'No errors match "timeout" in the last 30 days.'),
-        ({"text": '"no route"', "since": "90d"}, 'No errors match "no route" in the last 30 days.'),
-        ({"text": "a\x1b\nb", "since": "1h"}, 'No errors match "a\ufffd b" in the last hour.'),
+        ({"text": "timeout"}, 'No errors match "timeout" in the last 30 days.' + WORDS),
+        (
+            {"text": '"no route"', "since": "90d"},
+            'No errors match "no route" in the last 30 days.' + WORDS,
+        ),
+        ({"text": "a\x1b\nb", "since": "1h"}, 'No errors match "a\ufffd b" in the last hour.' + WORDS),
         ({"change": "rising", "since": "yesterday"}, "No rising errors occurred since yesterday."),
         (
             {"state": "new", "since": "7d"},
@@ -84,6 +89,16 @@ async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own
             {"text": "release:2", "service": "shop"},
             'No errors match "release:2" and the service "shop" in the last 30 days. '
             "A filter by service or release needs the whole name.",
+        ),
+        (
+            {"assignee": "kim"},
+            'No errors match the assignee "kim" in the last 24 hours. '
+            "Only an error with an issue can match a filter by assignee.",
+        ),
+        (
+            {"text": "state:due"},
+            'No errors match "state:due" in the last 30 days. '
+            "The search text cannot filter by state. Use the option or filter of that name.",
         ),
     ],
 )

@@ -53,7 +53,10 @@ class Reason(Enum):
     CLOSED_EXCLUDED = (
         "its issue is closed, and since then it occurred only where a rule gives it no issue"
     )
-    CLOSED_GRACE = "its issue is closed, and since then it occurred only within filing.closing_grace"
+    CLOSED_GRACE = (
+        "its issue is closed, and the error has occurred only in the grace period after the closing "
+        "(filing.closing_grace, 15 minutes by default)"
+    )
     RESOLVING = "was resolved; its issue will be closed soon"
     REOPENING = "occurred again after its issue was closed; the next run reopens the issue"
     OLD_RELEASE = "its issue is closed, and only releases from before the fix still fail"

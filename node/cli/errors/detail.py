@@ -37,6 +37,7 @@ from node.cli.tables import BOLD, fields, paint, table, wrap_fields
 
 MEMBERS = 10  # of a pattern that `show` prints
 LOG_LINES = 10  # that `show` prints
+_EXAMPLE = "One occurrence as an example (the newest ones are listed at the end)"
 _OCCURRENCES = 5  # `show` lists this many of the newest occurrences.
 
 
@@ -114,7 +115,8 @@ def detail_text(detail: Detail) -> str:
     if detail.records:  # --json shows all of them
         record = msgspec.convert(detail.records[0], ErrorRecord)
         lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
-        parts.append("\n".join(map(safe, lines)))
+        heading = [paint(_EXAMPLE, BOLD)] if detail.occurrences.rows and not detail.opened else []
+        parts.append("\n".join([*heading, *map(safe, lines)]))
         if advice := advise(record):
             parts.append(textwrap.fill(advice, LINE, break_on_hyphens=False))
         if record.logs:

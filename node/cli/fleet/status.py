@@ -57,7 +57,7 @@ def status_text(status: Status, lookback: str, verbose: bool = False) -> str:
 
 
 def _full_fields(status: Status, lookback: str) -> list[tuple[str, object]]:
-    due = f", {status.filing.pending:,} without an issue yet" if status.filing.pending else ""
+    due = f", {status.filing.pending:,} waiting for an issue" if status.filing.pending else ""
     listed = status.listed or Listed(status.errors, 0)
     return [
         ("Errors", f"{listed.errors:,} in the last {lookback}{due}{muted_text(listed)}"),

@@ -66,9 +66,13 @@ FLEET_UNKNOWN = "The node does not answer, so this list lacks the settings of th
 LIGHT_SETTINGS = "A light node does not have the settings of the fleet."
 NEXT_RUN = "To create the first issues without waiting: aggregator bundle --now"
 OWN_ACCOUNT = """\
-With your own token, you are the author of all issues and drafts. GitHub does
-not notify you of them, and does not let you request changes. Begin a review or
-a comment with /fix instead. For notifications or an app, see docs/github.md."""
+With your own token, you are the author of all issues, so GitHub does not notify
+you of them. If you also allow pull requests, ask for changes to them with /fix,
+because GitHub does not let an author request changes. A GitHub App avoids both
+limits: see docs/github.md."""
+_PAUSED = (
+    "This machine no longer writes to GitHub, but still counts errors. To undo this: aggregator resume"
+)
 NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-repo owner/repository"
 
 
@@ -301,7 +305,10 @@ def let_systemd_keep_port(address: str) -> bool:
 
 def pause(cli: Cli) -> Answer:
     require_full_node(cli.for_writing())
-    return change(cli.for_writing(), {"filing.paused": True})
+    answer = change(cli.for_writing(), {"filing.paused": True})
+    if answer.code != DONE or answer.value.warnings:
+        return answer
+    return Answer(answer.value, f"{changed_text(answer.value)}\n{_PAUSED}")
 
 
 disable = pause  # programs import it from here

@@ -119,7 +119,7 @@ async def test_output_says_when_a_filter_only_selects_rows(world):
     )
     assert (by_release.occurrences, by_release.exact) == (7, True)
     assert (by_machine.occurrences, by_machine.exact) == (12, False)
-    assert "only selects" in page_text(by_machine, ErrorFilter())
+    assert "≤ means at most" in page_text(by_machine, ErrorFilter())
     assert await world.found(since="7d", machine="gpu3") == []
 
 

@@ -121,7 +121,7 @@ async def test_status_has_the_documented_fields(tmp_path: Path):
     assert text.startswith(brief)
     assert "Issue labels" in text
     assert text.startswith("Working")
-    assert "4 in the last 24h, 1 without an issue yet" in text
+    assert "4 in the last 24h, 1 waiting for an issue" in text
     assert plain.keys() == STATUS_KEYS
     assert plain["github_token"] == {"present": True, "source": "GITHUB_TOKEN"}
     assert plain["filing"]["pending"] == 1
@@ -286,6 +286,7 @@ async def test_enable_says_once_how_the_owner_of_the_token_steers(tmp_path: Path
     runs = [await home.run(verb) for verb in ("enable", "enable", "pause", "enable")]
     assert {each.code for each in runs} == {0}
     assert ["with /fix" in each.out for each in runs] == [not app_id, False, False, False]
+    assert "To undo this: aggregator resume" in runs[2].out
 
 
 def files_with(text: str, directory: Path) -> list[Path]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.integration.standin import Hub, eventually, message
 
 
@@ -72,6 +74,7 @@ def test_pr_07_graphql_leaves_draft(hub: Hub):
     assert hub.get(f"pulls/{pull['number']}").json()["draft"] is False
 
 
+@pytest.mark.long
 def test_pr_08_mergeable_is_null_first_and_a_boolean_later(hub: Hub):
     clean = hub.pull("pr-08")["number"]
     hub.branch("pr-08-conflict", {"README.md": "mine"})

@@ -90,6 +90,7 @@ def test_ref_09_reading_is_exact_and_matching_is_by_prefix(hub: Hub):
     assert (nothing.status_code, nothing.json()) == (200, [])
 
 
+@pytest.mark.long
 def test_ref_09_matching_refs_come_without_pages(hub: Hub):
     sha = hub.head()
     for place in range(35):

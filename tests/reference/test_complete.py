@@ -17,6 +17,7 @@ def read_sections(name):
     return dict(part.split("\n", 1) for part in text.split("\n## ")[1:])
 
 
+@pytest.mark.long
 def test_every_command_has_a_heading_and_every_option_has_a_description():
     sections = read_sections("commands.md")
     common = sections["aggregator"] = sections["Common options"]

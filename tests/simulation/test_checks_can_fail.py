@@ -138,6 +138,7 @@ def test_wrong_order_of_commits_makes_counts_inexact(kind: Any, monkeypatch: pyt
     assert "count" in first_broken(under(1, *KILLED_AT_COMMIT, DISK_FULL))
 
 
+@pytest.mark.long
 def test_publishing_before_the_commit_makes_other_nodes_count_lost_records(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -162,6 +163,7 @@ def file_with(monkeypatch: pytest.MonkeyPatch, **changes: float) -> None:
     monkeypatch.setattr(issues, "settings_of", changed)
 
 
+@pytest.mark.long
 def test_without_claims_two_nodes_create_an_issue_each(monkeypatch: pytest.MonkeyPatch) -> None:
     def always_won(self: VirtualGitHub, claim: Claim) -> Claim:
         return msgspec.structs.replace(claim, sha=claim.nonce)

@@ -117,6 +117,7 @@ def test_miss_gets_its_issue_and_counts_once_if_the_filer_dies_meanwhile(point):
     (fleet := Fleet(2)).play(story)
 
 
+@pytest.mark.long
 def test_fleet_without_github_counts_and_notifies_once():
     def story(first, *_):
         first.run_job()

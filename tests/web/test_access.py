@@ -89,6 +89,7 @@ def test_nothing_can_be_read_without_the_secret(operator, token):
             assert "s1-" not in answer.text
 
 
+@pytest.mark.long
 def test_only_an_operator_on_our_own_page_can_change_something(node, printed, operator):
     form, before = form_of(operator, "mute", 1), node.control.actions()
     with visitor(printed["read_only"]) as reader, visitor(str(operator.base_url)) as stranger:

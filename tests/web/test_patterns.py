@@ -44,6 +44,7 @@ def node(tmp_path_factory):
         yield node
 
 
+@pytest.mark.long
 def test_learned_pattern_is_one_error_with_its_values_everywhere(node):
     node.report("pay", "payment declined for user {}", NAMES[:30])
     (row,) = node.rows("pay")

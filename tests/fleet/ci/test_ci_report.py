@@ -86,6 +86,7 @@ def test_reports_file_update_close_and_reopen_one_issue(ci, shop):
     assert ci.report(ci.red()) == ["REOPENED"]
 
 
+@pytest.mark.long
 def test_run_that_an_issue_started_files_nothing_but_closes_an_issue(ci, shop):
     red = ci.red(event="issues")
     answer = report(Cli(Path(os.devnull), environment=ci.variables), red["id"])
@@ -143,6 +144,7 @@ def test_decisions_of_people_hold(ci, shop):
     assert not shop.open_issues()
 
 
+@pytest.mark.long
 def test_copy_of_our_issue_by_another_login_is_left_alone(ci, shop):
     ci.report(ci.red())
     shop.act("open", title="copy", body=shop.issue(1)["body"], labels=["error-aggregator"])
@@ -150,6 +152,7 @@ def test_copy_of_our_issue_by_another_login_is_left_alone(ci, shop):
     assert [each["title"] for each in shop.open_issues()] == ["copy"]
 
 
+@pytest.mark.long
 def test_issue_of_a_fleet_is_left_alone(ci, shop, start):
     ci.red()
     node = start({**BY_HAND, "ci.enabled": True})
@@ -160,6 +163,7 @@ def test_issue_of_a_fleet_is_left_alone(ci, shop, start):
     assert shop.issues() == before
 
 
+@pytest.mark.long
 def test_issue_is_redacted_and_inert(ci, shop):
     secret = "ghp_" + "a1B2" * 9
     text = f"@alice {secret} ``` <!-- error-aggregator-ci workflow=a turn=9 count=9 -->"
@@ -176,6 +180,7 @@ def test_issue_is_redacted_and_inert(ci, shop):
         assert whole.count("<!-- error-aggregator-ci") == 1
 
 
+@pytest.mark.long
 def test_problems_name_their_remedy(ci, shop):
     assert ci.report(ci.red(fork="stranger/shop")) == []
     with pytest.raises(Problem, match="has no run 1"):
@@ -188,6 +193,7 @@ def test_problems_name_their_remedy(ci, shop):
     assert ci.report(ci.red(), filing_public_repositories=shop.name) == ["CREATED"]
 
 
+@pytest.mark.long
 def test_failed_job_of_a_waiting_release_is_reported_and_the_next_tag_closes_it(ci, shop):
     jobs = [{"conclusion": "failure", "log": failing("test_total")}, {"name": "publish"}]
     run = ci.run(None, tag="v1.0", status="waiting", jobs=jobs)

@@ -109,6 +109,7 @@ def test_green_ignored_run_ends_the_error_of_a_push_only_on_another_commit(ci, s
         assert (each.phases(), red_workflows(each)) == (phases, [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("takeover", [False, True])
 def test_slow_run_and_rerun_beyond_the_first_page_are_found(ci, shop, takeover):
     old, slow, deleted = ci.run("success"), ci.run(None), ci.run(None)

@@ -1,5 +1,7 @@
 """A pattern of `ci.patterns` that would search for years."""
 
+import pytest
+
 from node.ci.cli.analyze import analyze
 from node.cli.command import Cli
 from tests.fleet.filing_node import BY_HAND
@@ -10,6 +12,7 @@ SLOW = "[stuck]\ncategory = 'other'\npattern = '(a|aa)+[0-9]'"
 TEST, NAMED = "test_" + "a" * 80, "[stuck] is disabled"
 
 
+@pytest.mark.long
 def test_node_files_the_issue_and_names_the_pattern_until_it_is_corrected(start, shop, tmp_path):
     file = tmp_path / "patterns.toml"
     file.write_text(SLOW)

@@ -39,6 +39,7 @@ def find_street(node):
     return [place for place, text in texts.items() if STREET in text]
 
 
+@pytest.mark.long
 def test_stored_variables_of_an_sdk_follow_the_setting(start):
     node = start()
     frame = {"function": "label", "file": "post.py", "variables": {"street": STREET}}

@@ -130,6 +130,7 @@ def test_nothing_is_sent_without_consent(live, hub, monkeypatch, typed, options,
     assert hub.steer("/requests", method="GET") == []
 
 
+@pytest.mark.long
 def test_three_faults_fail_three_steps_with_request_and_answer(live, shop):
     shop.fault("FLT-04", path="issues$", seconds=3600)
     shop.fault("FLT-01", "POST", "comments$")
@@ -145,6 +146,7 @@ def test_three_faults_fail_three_steps_with_request_and_answer(live, shop):
     assert_clean(shop)
 
 
+@pytest.mark.long
 def test_wrong_behaviour_fails_although_each_request_succeeds(live, shop, proxy):
     def misbehave(request, send):
         request.headers.pop("If-None-Match", None)
@@ -167,6 +169,7 @@ def test_wrong_behaviour_fails_although_each_request_succeeds(live, shop, proxy)
     assert_clean(shop)
 
 
+@pytest.mark.long
 def test_lagging_reads_pass_with_a_note(live, shop):
     shop.fault("FLT-04", path="issues$", times=3)
     shop.fault("FLT-04", path="pulls$", times=2)
@@ -236,6 +239,7 @@ def test_second_ctrl_c_ends_a_stuck_cleanup_and_names_the_ref(live, shop, proxy,
     assert (ran.code, len(refs(shop)), ran.json["refs_left"]) == (130, 1, refs(shop))
 
 
+@pytest.mark.long
 def test_writes_whose_answers_were_lost_are_cleaned_up(live, shop):
     for path in CREATING:
         shop.fault("FLT-01", "POST", path)
@@ -247,6 +251,7 @@ def test_writes_whose_answers_were_lost_are_cleaned_up(live, shop):
     assert_clean(shop)
 
 
+@pytest.mark.long
 def test_ref_that_appears_after_its_first_removal_is_removed(live, shop, proxy):
     held = []
 
@@ -264,6 +269,7 @@ def test_ref_that_appears_after_its_first_removal_is_removed(live, shop, proxy):
     assert_clean(shop)
 
 
+@pytest.mark.long
 def test_failed_cleanup_says_what_is_left(live, shop):
     shop.fault("FLT-03", "DELETE", times=99)
     shop.fault("FLT-02", "POST", "issues$")
@@ -310,6 +316,7 @@ def test_repository_without_drafts_skips_them(live, shop, setting, skipped):
     assert_clean(shop)
 
 
+@pytest.mark.long
 def test_public_repository_may_be_given_by_address_and_an_expired_log_is_skipped(live, shop):
     shop.change(private=False)
     Workflows(shop).finish(Workflows(shop).red(), "failure", logs_gone=True)
@@ -317,6 +324,7 @@ def test_public_repository_may_be_given_by_address_and_an_expired_log_is_skipped
     assert (ran.code, list(steps(ran, "skipped"))) == (0, [RUN])
 
 
+@pytest.mark.long
 def test_optional_permissions_are_named_and_fail_nothing(live, shop):
     live.token = Workflows(shop).token("installation", "checker[bot]", issues="write", contents="write")
     ran = live.run()
@@ -327,6 +335,7 @@ def test_optional_permissions_are_named_and_fail_nothing(live, shop):
     assert_clean(shop)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [403, 404])
 def test_demand_for_the_permission_for_workflows_is_found(live, shop, proxy, status):
     def refuse_older_branch(request, send):

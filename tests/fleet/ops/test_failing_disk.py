@@ -124,6 +124,7 @@ print(json.dumps(aggregator.statistics()), flush=True)
 """
 
 
+@pytest.mark.long
 def test_programs_continue_while_the_disk_of_the_node_is_full(tmp_path: Path) -> None:
     with disk_of(tmp_path / "state") as disk, Node(tmp_path) as node:
         disk.fill(node.pid)

@@ -310,6 +310,7 @@ def test_user_who_takes_the_ports_does_not_stop_the_node(tmp_path: Path, founded
         assert "control.metrics: cannot listen" in node.output.read_text()
 
 
+@pytest.mark.long
 def test_truncated_database_log_loses_only_its_end_and_counts_nothing_twice(tmp_path: Path) -> None:
     session, kinds = new_session(), range(1, 200)
     with DaemonProcess(tmp_path) as node:

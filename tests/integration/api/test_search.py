@@ -213,6 +213,7 @@ async def test_machines_with_one_host_name_are_counted(world):
     assert "gpu1 (2 machines): 3" in detail_text(await world.queries.show(name(1)))
 
 
+@pytest.mark.long
 async def test_first_page_by_trend_is_the_beginning_of_the_whole_list(world, monkeypatch):
     monkeypatch.setattr("aggregator.counts.catalog.STEP", 30)
     draw = random.Random(2)

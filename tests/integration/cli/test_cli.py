@@ -297,6 +297,7 @@ def files_with(text: str, directory: Path) -> list[Path]:
     ]
 
 
+@pytest.mark.long
 async def test_disable_then_enable_restores_every_value(tmp_path: Path):
     home = Home(tmp_path)
     home.config.write_text("[filing]\nissues = true\nissues_per_hour = 7\n")
@@ -318,6 +319,7 @@ async def test_enable_without_a_repository_names_the_missing_setting(tmp_path: P
     assert '"owner/repository"' in wrong.err
 
 
+@pytest.mark.long
 async def test_settings_are_typed_checked_and_shown_with_their_source(tmp_path: Path):
     home = Home(tmp_path, AGGREGATOR_CLIENT_MAX_LOG_LINES="50")
     assert (await home.run("config", "set", "client.max_log_lines", "200")).out.count("overrides") == 1

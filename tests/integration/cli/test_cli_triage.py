@@ -1,11 +1,14 @@
 """Muting for a time, many errors at once, and issues as names."""
 
+import pytest
+
 from aggregator.state import Fact, FactKey, IssueState, joined
 from tests.integration.cli.test_cli import node
 from tests.integration.view import NOW, REPOSITORY
 from tests.unit.factories import name
 
 
+@pytest.mark.long
 async def test_many_errors_are_muted_for_a_time_or_none_is(tmp_path):
     async with node(tmp_path) as (home, view):
         shared = view.known.shared

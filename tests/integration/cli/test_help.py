@@ -60,6 +60,7 @@ def test_full_help_teaches_two_ways_to_stop_issues_and_ends_with_the_advanced_co
     assert set(listed(EVERYDAY)).isdisjoint(ADVANCED)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["mute", "config", "config set", "join", "exec", "follow"])
 def test_both_ways_to_ask_about_a_command_agree(command):
     ran = run(f"help {command}")

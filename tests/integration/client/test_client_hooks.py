@@ -52,6 +52,7 @@ def test_failing_program_is_reported_and_ends_as_without_the_client(
     assert record["exceptions"][0]["frames"][-1]["source"] == 'raise ValueError("boom")'
 
 
+@pytest.mark.long
 def test_the_notice_names_the_issue_or_the_signature(tmp_path: Path, node: FakeNode) -> None:
     first = run(tmp_path, installed(FAILING)).stderr
     node.manners.known = {"signature": "s1-ab", "issue": "https://github.com/o/r/issues/7\x1b[31m"}

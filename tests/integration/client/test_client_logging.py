@@ -103,6 +103,7 @@ def test_the_wrapper_of_a_logged_exception_does_not_count_again(node: FakeNode) 
     assert [record["type"] for record in counted(node)] == ["KeyError"]
 
 
+@pytest.mark.long
 def test_capture_in_a_loop_counts_one_exception_each_time(node: FakeNode) -> None:
     aggregator.install("shop")
     error = raised(lambda: KeyError("price"))

@@ -191,6 +191,7 @@ def test_install_and_fork_work_in_the_middle_of_a_request(play: Play) -> None:
     """) == {"parent": ["parent"], "child": ["child"], "outside": []}  # fmt: skip
 
 
+@pytest.mark.long
 def test_a_log_is_bounded_and_is_freed_with_its_request(play: Play) -> None:
     assert play(FLASK, """
         aggregator.install(log_lines=2)

@@ -66,6 +66,7 @@ def test_program_names_a_package_or_a_distribution(root, name, is_own):
     assert own_code.is_installed_own(file) == is_own
 
 
+@pytest.mark.long
 def test_installed_package_gives_the_error_of_the_checkout(tmp_path):
     def find_name(folder, origin, options="", **variables):
         install(tmp_path / folder, "depot", "depot/labels.py", origin=origin)

@@ -25,6 +25,7 @@ weigh("{}")
 LOG = "logging.error('cannot weigh: %s', error)"
 
 
+@pytest.mark.long
 def test_exception_that_is_logged_and_raised_again_is_the_error_of_the_crash(tmp_path):
     handlers = {"north": "raise", "south": f"{LOG}; raise", "east": f"{LOG}; raise error", "west": LOG}
     with FakeNode(tmp_path / "ingest.sock") as node:
@@ -137,6 +138,7 @@ def test_logged_failure_counts_as_a_crash_only_if_it_ends_the_program(tmp_path, 
         assert record.get("ended", False) is has_ended
 
 
+@pytest.mark.long
 def test_logged_failure_is_sent_without_a_flush_if_the_program_goes_on(tmp_path):
     wait = "while not aggregator.statistics().get('acknowledged'): time.sleep(0.02)"
     assert (

@@ -92,6 +92,7 @@ def test_a_failure_within_two_calls_of_exec_is_reported_once(
     assert [record["type"] for record in node.wait_records(1)] == [type]
 
 
+@pytest.mark.long
 def test_exec_reports_the_failure_after_an_exception_that_was_reported(
     tmp_path: Path, node: FakeNode
 ) -> None:
@@ -126,6 +127,7 @@ def test_exec_says_that_the_kernel_killed_the_program_because_no_memory_was_left
     assert found == ["resize ran out of memory", "resize was killed (SIGKILL)"]
 
 
+@pytest.mark.long
 def test_a_script_is_critical_if_its_command_was_killed(tmp_path: Path, node: FakeNode) -> None:
     assert execute(tmp_path, "sh", "-c", "sh -c 'kill -KILL $$'; exit $?")[0] == 137
     assert node.wait_records(1)[0]["severity"] == "critical"

@@ -143,6 +143,7 @@ def test_notice_does_not_wait_for_the_end(machine):
         assert "first 200 lines" in process.stderr.readline()
 
 
+@pytest.mark.long
 def test_match_is_plain_text_and_the_record_does_not_describe_follow(machine, node):
     assert machine.run("--match", "(!", "--match", "a.e", given="ate\nrye (!)\nsee a.e\n") == ("", "")
     assert list_messages(node) == ["rye (!)", "see a.e"]
@@ -163,6 +164,7 @@ def test_journal_is_resumed_without_loss_or_repeat(machine, node):
     assert list_messages(node) == ["jam", "leak"]
 
 
+@pytest.mark.long
 def test_position_stays_if_neither_node_nor_spool_has_the_error(machine):
     position = machine.log("ERROR jam")
     machine.run("-u", "mill", AGGREGATOR_ON_ABSENT="drop")

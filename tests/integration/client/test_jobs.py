@@ -97,6 +97,7 @@ def test_exec_does_not_wait_for_a_busy_background_process(options):
         assert len(process.stdout.read(1_000_000)) == 1_000_000  # `yes` runs on
 
 
+@pytest.mark.long
 def test_exec_names_the_test_that_failed(shell, node, tmp_path):
     (tmp_path / "test_mill.py").write_text(
         "def test_weigh():\n    print('RYE'.lower())\n    assert 2 == 3\n"

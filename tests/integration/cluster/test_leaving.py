@@ -14,6 +14,7 @@ from tests.integration.network_fleet import PATIENCE, until
 from tests.unit.factories import seen
 
 
+@pytest.mark.long
 async def test_node_whose_link_was_just_cut_links_again_before_it_stops(tmp_path, monkeypatch):
     monkeypatch.setattr(attendance, "CONNECTING", float("-inf"))
     founders = Founders()

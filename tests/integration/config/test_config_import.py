@@ -144,6 +144,7 @@ def test_analysis_says_what_to_do_with_an_archive_or_the_number_of_a_run(tmp_pat
             analyze(cli_in(tmp_path).for_writing(), file)
 
 
+@pytest.mark.long
 def test_tasks_for_vs_code_are_valid_commands():
     text = (ROOT / "configs/vscode/tasks.json").read_text()
     assert set(re.findall(r"\{input:(\w+)", text)) == {each["id"] for each in json.loads(text)["inputs"]}

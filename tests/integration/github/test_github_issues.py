@@ -159,6 +159,7 @@ async def test_a_list_of_one_page_is_read_as_a_whole(world: World) -> None:
     assert [issue.number for issue in (await github.perform(ListIssues(SHOP))).issues] == [3, 1]
 
 
+@pytest.mark.long
 async def test_a_list_above_the_limit_contains_the_newest_issues(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -181,6 +182,7 @@ async def test_listing_newer_issues_does_not_read_older_ones(world: World) -> No
     assert len(await github.perform(ListNewer(SHOP, 0))) == 250
 
 
+@pytest.mark.long
 async def test_incomplete_list_is_a_failure(world: World) -> None:
     for number in range(101):
         await world.person("open", title=f"error {number}", labels=[OWN_LABEL])

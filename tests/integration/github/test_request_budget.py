@@ -64,6 +64,7 @@ async def test_24_new_bugs_cost_at_most_190_requests_and_a_run_with_nothing_new_
         assert await requests(world) - before == 1
 
 
+@pytest.mark.long
 async def test_a_new_bug_in_a_busy_repository_costs_at_most_14_requests_even_after_a_start(
     world: World,
 ) -> None:

@@ -95,6 +95,7 @@ async def test_bad_schedule_gets_one_line_and_the_run_still_counts(tmp_path, opt
     assert [each.result for each in found] == ["ok"]
 
 
+@pytest.mark.long
 async def test_spool_keeps_only_the_last_run_of_a_job_with_its_time_and_without_secrets(tmp_path):
     for _ in range(2):
         assert not await run_job(tmp_path, "--every=1m", "--name=dump postgres://ann:hunter2@db/shop")
@@ -110,6 +111,7 @@ async def test_spool_keeps_only_the_last_run_of_a_job_with_its_time_and_without_
     assert [(each.at, each.every) for each in found] == [(int(ended), "1m")]
 
 
+@pytest.mark.long
 async def test_run_goes_to_the_spool_if_the_node_cannot_store_it(tmp_path):
     async def fail(_):
         raise StoreError(next(iter(Trouble)), tmp_path, "no room")

@@ -309,6 +309,7 @@ async def test_busy_users_take_turns(
         await all_answered_beside_a_flood(node, 500, at_once=1_000)
 
 
+@pytest.mark.long
 async def test_busy_user_gets_its_turn_beside_one_that_never_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -416,6 +417,7 @@ async def test_other_tasks_get_as_much_time_after_a_long_step(
     assert trio.current_time() - began == pytest.approx(0.75 + clock.PAUSE)
 
 
+@pytest.mark.long
 def test_memory_for_a_known_error_does_not_grow_with_its_texts() -> None:
     def remembered(size: int) -> int:
         repeats = KnownErrors()

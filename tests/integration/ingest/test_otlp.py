@@ -28,6 +28,7 @@ async def export(http, key, signal, items, is_json, **headers):
     return await http.post(f"/v1/{signal}", content=gzip.compress(body, 1), headers=headers)
 
 
+@pytest.mark.long
 @both
 async def test_exceptions_count_once_and_everything_else_is_ignored(tmp_path, is_json):
     plain = {"severityNumber": 16, "body": {"stringValue": "no exception. " * 100}}

@@ -90,6 +90,7 @@ async def test_other_people_apps_and_quotes_have_no_effect(filer):
     assert filer.mute
 
 
+@pytest.mark.long
 async def test_wrong_command_is_explained(filer):
     for text in ("/mute soon", "/mute 9999d", "/merge", "/merge #1", "/merge #77", "/merge a/b#2"):
         await filer.say(text)
@@ -97,6 +98,7 @@ async def test_wrong_command_is_explained(filer):
     assert filer.mute is None
 
 
+@pytest.mark.long
 async def test_merge_closes_the_later_issue(filer):
     await filer.file(2)
     await filer.say("/merge #1", 2)
@@ -104,6 +106,7 @@ async def test_merge_closes_the_later_issue(filer):
     assert [each["duplicate_of"] for each in await filer.world.issues()] == [None, 1]
 
 
+@pytest.mark.long
 async def test_unmute_reopens_a_declined_issue(filer):
     await filer.world.person("close", number=1, login="trent", state_reason="not_planned")
     await filer.issues.bundle()
@@ -137,6 +140,7 @@ async def test_only_the_filer_reads_comments_and_no_news_cost_nothing(filer):
     assert [each["status"] for each in asked] == [200, 200, 200, 304]
 
 
+@pytest.mark.long
 async def test_renamed_repository_is_no_outage_and_has_each_issue_once(filer):
     await filer.world.control("PATCH", f"/repositories/{SHOP}", new_name="store")
     assert await filer.file(2) == [Reason.CREATED]
@@ -147,6 +151,7 @@ async def test_renamed_repository_is_no_outage_and_has_each_issue_once(filer):
     assert len(await filer.world.issues()) == 2
 
 
+@pytest.mark.long
 async def test_issue_links_its_innermost_own_line(filer):
     files = {"src/shop/my cart.py": "pass\n"}
     commit = await filer.world.control("POST", "/commits", files=files)

@@ -85,6 +85,7 @@ async def test_errors_beyond_the_limit_cost_no_further_requests(node, autojump_c
     assert node.github.virtual.calls.count("ListIssues") == 1
 
 
+@pytest.mark.long
 async def test_new_issues_do_not_wait_for_updates(node, autojump_clock):
     async def edit_slowly(call):
         await trio.sleep(8 if isinstance(call, EditIssue) else 0)

@@ -53,6 +53,7 @@ async def deliver(mock, service, note):
     return [shown(got) for _, got in mock.got]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("service", SERVICES)
 async def test_message_links_the_issue_and_names_service_release_and_machine(mock, service):
     [text] = await deliver(mock, service, issue_created())

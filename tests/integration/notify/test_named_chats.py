@@ -42,6 +42,7 @@ def server(monkeypatch):
     assert refused == []
 
 
+@pytest.mark.long
 def test_config_takes_a_name_in_any_case_and_hides_its_address(tmp_path, capsys):
     path = tmp_path / "config.toml"
     path.touch(0o600)

@@ -127,6 +127,7 @@ async def push(github: GitHub, head: Head, previous: str = "", text: bytes = b"a
     )
 
 
+@pytest.mark.long
 async def test_branch_is_never_changed_after_a_person_has_pushed(world: World) -> None:
     github = world.github()
     head = await github.perform(ReadHead(SHOP))

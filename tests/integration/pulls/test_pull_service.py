@@ -408,6 +408,7 @@ async def test_panic_does_not_count_a_merged_pull_request_as_ignored(node: Repai
     assert node.states(1) == ["merged"]
 
 
+@pytest.mark.long
 async def test_fixer_pauses_for_a_day_after_ten_failed_checks(node: Repairing) -> None:
     node.checked = replace(CHECKED, passed_after=False)
     await node.work(*range(1, 14))

@@ -31,6 +31,7 @@ async def read_results(github):
     return [each.result for each in (await github.perform(ListChecks(SHOP, head.sha))).checks]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["/runs", "/checks"])
 async def test_run_that_did_no_work_hides_no_earlier_one(node, kind):
     github = node.world.github()
@@ -115,6 +116,7 @@ async def test_ready_pull_request_is_followed_at_no_cost_through_a_conflict(node
     assert [each.reason for each in node.news].count(Reason.PULL_READY) == 1
 
 
+@pytest.mark.long
 async def test_cancelled_check_is_not_called_pending(node):
     await node.work(1)
     await node.world.control("POST", "/checks", sha=node.record().head, conclusion="cancelled")

@@ -26,6 +26,7 @@ async def narrow_token(node, **more):
     return await node.world.token(login="fleet-bot", kind="fine-grained", permissions=areas | more)
 
 
+@pytest.mark.long
 async def test_branch_rule_is_a_refusal(node):
     await node.set_repository(branch_rule=True)
     await node.work(1)
@@ -34,6 +35,7 @@ async def test_branch_rule_is_a_refusal(node):
     assert "a branch rule forbids" in (await node.answers())[0]
 
 
+@pytest.mark.long
 async def test_only_the_newest_run_of_a_workflow_or_check_counts(node):
     await node.work(1)
     sha, github = node.record().head, node.world.github()
@@ -67,6 +69,7 @@ async def test_token_that_cannot_read_checks_says_so_and_stops_no_other_fix(node
     assert "lacks `Checks: read`," in answer
 
 
+@pytest.mark.long
 async def test_token_that_cannot_change_workflows_gets_a_refusal(node):
     node.start(await narrow_token(node))
     node.path = ".github/workflows/ci.yml"
@@ -91,6 +94,7 @@ async def test_doctor_tests_each_permission_of_pull_requests(node):
     }
 
 
+@pytest.mark.long
 async def test_repository_without_pull_requests_costs_no_run(node):
     await node.set_repository(has_pull_requests=False)
     await node.work(1)
@@ -186,6 +190,7 @@ def test_pages_are_found_from_the_address_of_the_api():
         assert issue_address(config, SHOP, 7) == f"https://{site}/{SHOP}/issues/7"
 
 
+@pytest.mark.long
 async def test_tests_that_need_services_wait_for_a_check_of_the_operator(node):
     workflow = "jobs:\n  test:\n    services: {redis: {image: redis}}\n    steps:\n    - run: pytest\n"
     files = {".github/workflows/ci.yml": workflow, "test_cart.py": "", "requirements.txt": ""}

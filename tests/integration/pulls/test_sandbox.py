@@ -280,6 +280,7 @@ async def test_check_that_needs_the_network_does_not_run_without_permission(tmp_
         await sandbox.check(fix, tmp_path / "absent", {}, (), False)
 
 
+@pytest.mark.long
 async def test_sandbox_without_network_reaches_nothing(tmp_path: Path) -> None:
     program = "import socket; socket.create_connection(('127.0.0.1', PORT))"
     async with trio.open_nursery() as nursery:
@@ -492,6 +493,7 @@ async def test_programs_can_commit_in_a_new_repository(tmp_path: Path) -> None:
     assert (await run(repository(tmp_path), *lines, "git log --format=%an")).output == "sandbox"
 
 
+@pytest.mark.long
 async def test_only_the_library_path_of_the_own_python_is_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -556,6 +558,7 @@ def test_forged_answer_beyond_the_limits_of_the_runner_is_refused() -> None:
             read_answer(msgspec.json.encode({"checked": forged}))
 
 
+@pytest.mark.long
 async def test_fix_with_a_secret_in_a_file_name_is_refused(tmp_path: Path) -> None:
     for line in ('touch "$API_KEY"', 'echo "$API_KEY" >"$API_KEY"'):
         fix = fix_of(FIXED, changes=[ADDED], edit=[sh(line)])

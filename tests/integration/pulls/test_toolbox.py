@@ -81,6 +81,7 @@ async def test_two_builds_at_once_do_not_disturb_each_other(toolbox):
     assert await read(toolbox) == b"fast"
 
 
+@pytest.mark.long
 @needs_sandbox
 async def test_toolbox_is_built_once_without_the_project_which_cannot_change_it(toolbox):
     build = 'test -z "$(ls)$AGENT_MODEL_API_KEY"', 'head -c 2500000 /dev/urandom >"$TMPDIR/toolbox"'

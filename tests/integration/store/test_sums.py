@@ -148,6 +148,7 @@ async def busy_node(machines):
     return node
 
 
+@pytest.mark.long
 async def test_pages_leave_the_memory_before_their_sums_are_saved_and_a_crash_loses_nothing(monkeypatch):
     monkeypatch.setattr("node.store.counts.UNSAVED_PAGES", 1)
     story = Story(1)

@@ -126,6 +126,7 @@ def test_node_that_was_alone_delivers_its_errors_after_an_untested_join(machines
     assert not (second.state / "marker.key").exists()
 
 
+@pytest.mark.long
 def test_worker_that_found_no_full_node_at_its_start_joins_and_delivers_at_its_stop(machines):
     first, second, _ = machines
     (second.directory / "invitation").write_text(first.invite("--light"))

@@ -105,6 +105,7 @@ def count(node):
     return sum(each.count for each in node.counts.ledger.sums(name(1)))
 
 
+@pytest.mark.long
 async def test_receipt_asks_for_a_pause_that_follows_the_number_of_busy_light_nodes(
     tmp_path, monkeypatch
 ):
@@ -164,6 +165,7 @@ async def test_receipt_for_many_samples_announces_the_pattern_that_they_teach(tm
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_thousand_automatic_merges_and_their_corrections_travel_by_sync(tmp_path):
     async with full_nodes(tmp_path) as (_, alice, bob):
         for value, origin in ((True, AUTOMATIC), (None, CORRECTED)):

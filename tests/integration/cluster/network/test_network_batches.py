@@ -60,6 +60,7 @@ async def test_full_batch_leaves_at_once(tmp_path, written):
     assert list(map(len, written)) == [2]
 
 
+@pytest.mark.long
 async def test_node_that_forwards_at_once_passes_a_batch_on(tmp_path):
     """Bob is like a node of an earlier release."""
     async with fleet_in(tmp_path) as fleet:

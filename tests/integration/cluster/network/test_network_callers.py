@@ -178,6 +178,7 @@ async def test_only_the_links_of_members_appear_in_the_log(tmp_path: Path) -> No
         ]
 
 
+@pytest.mark.long
 def test_rsa_key_of_a_caller_is_refused_without_reading_it() -> None:
     """A crafted key in a handshake once kept the node busy for 8 seconds."""
     key = crypto_pb2.PublicKey(key_type=crypto_pb2.RSA, data=RSA.generate(2048).export_key("DER"))

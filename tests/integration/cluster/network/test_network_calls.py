@@ -64,6 +64,7 @@ async def test_call_proves_both_peer_ids_and_carries_requests_up_to_the_limit(tm
         assert not alice.statistics().rejected
 
 
+@pytest.mark.long
 async def test_thirty_callers_are_served_at_once_without_a_free_link_and_leave_nothing(tmp_path):
     callers = set()
 
@@ -170,6 +171,7 @@ async def test_failed_request_names_its_cause_and_ends_the_call(tmp_path):
                 await one.ask(b"", PATIENCE)
 
 
+@pytest.mark.long
 async def test_calls_to_a_name_are_spread_and_pass_dead_and_frozen_machines(tmp_path, monkeypatch):
     monkeypatch.setattr(call, "HEAD_START", 0.05)
     monkeypatch.setattr(call, "random", random.Random(1))
@@ -186,6 +188,7 @@ async def test_calls_to_a_name_are_spread_and_pass_dead_and_frozen_machines(tmp_
         await until(lambda: not alice.statistics().calls and not bob.statistics().calls)
 
 
+@pytest.mark.long
 def test_caller_does_not_load_libp2p():
     program = (
         "import sys, node.cluster.network.call; assert not {'libp2p', 'multiaddr'} & set(sys.modules)"

@@ -142,6 +142,7 @@ async def test_a_stranger_that_resets_each_of_many_streams_is_disconnected(tmp_p
         assert alice.statistics().rejected["too many streams"]
 
 
+@pytest.mark.long
 async def test_streams_of_a_member_do_not_count_towards_the_limit_for_strangers(tmp_path: Path) -> None:
     members = set[str]()
     async with fleet_in(tmp_path) as fleet, stranger() as bob:
@@ -164,6 +165,7 @@ async def test_other_tasks_run_between_frames_that_arrived_together() -> None:
         await session.read(struct.calcsize(YAMUX_HEADER_FORMAT))
 
 
+@pytest.mark.long
 async def test_a_peer_cannot_fill_the_memory_with_what_it_says_about_itself(tmp_path: Path) -> None:
     identified, asked = trio.Event(), trio.Event()
 
@@ -388,6 +390,7 @@ async def test_frame_in_many_pieces_is_read_completely() -> None:
     assert len(await read_exactly(Pieces(), 64 * 1024)) == 64 * 1024
 
 
+@pytest.mark.long
 async def test_refused_peer_is_disconnected(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
         alice, bob = await fleet.pair(repair_after=1000.0)

@@ -18,6 +18,7 @@ from tests.integration.network_fleet import (
 )
 
 
+@pytest.mark.long
 async def test_burst_arrives_completely_and_is_not_returned(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair()

@@ -154,6 +154,7 @@ async def open_echo(mallory: Stranger, network: Network) -> INetStream:
     return await mallory.host.new_stream(library_id(network.peer_id), [TProtocol(ECHO)])
 
 
+@pytest.mark.long
 async def test_hostile_request_only_closes_its_own_stream(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
         alice, bob = await pair_with_echo(fleet)

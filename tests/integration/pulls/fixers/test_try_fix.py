@@ -162,6 +162,7 @@ async def test_package_that_lacks_a_needed_name_fails_the_check():
     assert "cannot import name 'gone'" in checked.output
 
 
+@pytest.mark.long
 @needs_sandbox
 async def test_missing_python_is_named():
     assert "uses Python 3.98" in (await check_fix(Fix(**TOUCH, pythons=("3.98",)), {})).notes[0]

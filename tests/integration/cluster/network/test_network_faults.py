@@ -305,7 +305,7 @@ async def test_neighbour_with_two_simultaneous_connections_gets_one_stream(
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(repair_after=1000.0)
         him = library_id(bob.peer_id)
-        await stack_of(alice).pubsub.peers[him].reset()
+        # The old stream stays open, because pubsub may replace a broken stream before the count begins.
         await forget_in_pubsub(alice, bob, monkeypatch)
         opened = 0
         open_stream = stack_of(alice).host.new_stream

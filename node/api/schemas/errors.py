@@ -38,8 +38,6 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
     page: Annotated[int, msgspec.Meta(ge=1)] = 1  # of `limit` rows
     text: str = ""  # words that must all occur, a pasted message, and filters such as service:shop
     since: str = ""  # such as 7d; empty: the lookback, or with `text` 30 days
-    release: str = ""
-    machine: str = ""
     change: Literal["", "new", "rising"] = ""
     sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
     # A row can have thousands of machines. With `count` it names one only if there is no other.

@@ -59,7 +59,7 @@ slow: $(STAMP) ## run the slow tests: more kills, more errors, fixers with real 
 simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)
 
-bench: $(STAMP) ## measure speed and memory beside their references (about 13 minutes; docs/performance.md)
+bench: $(STAMP) ## measure speed and memory beside their baselines (about 25 minutes; docs/performance.md)
 	@sh tools/unpack_rsyslog.sh "$(VENV)/rsyslog"
 	@$(BIN)/python -m tests.benchmarks $(BENCH_ARGS)
 

@@ -40,7 +40,7 @@ say "report"
 runuser -u alice -- sh -c "echo '{\"message\":\"disk full\",\"service\":\"shell\"}' | nc -NU $SOCKET"
 await 'counted shell' 1
 runuser -u bob -- sh -c "echo '{\"message\":\"not me\"}' | nc -NU $SOCKET" && fail "bob may report"
-runuser -u bob -- aggregator status 2>&1 | grep -q 'as the user that runs the node' || fail "bob may ask the node"
+runuser -u bob -- aggregator status 2>&1 | grep -q 'under the account that runs the node' || fail "bob may ask the node"
 echo "bob is told that he may not"
 
 say "a program of bob's leaves its error in the spool, the node takes it from there"

@@ -35,8 +35,8 @@ from node.cli.errors.listing import LINE, errors_table, sparkline
 from node.cli.errors.occurrences import detail_parts
 from node.cli.tables import BOLD, fields, paint, table, wrap_fields
 
-MEMBERS = 10  # of a pattern that `show` prints
-LOG_LINES = 10  # that `show` prints
+MEMBERS = 10  # `show` prints this many members of a pattern.
+LOG_LINES = 10  # `show` prints this many log lines.
 _EXAMPLE = "One occurrence as an example (the newest ones are listed at the end)"
 _OCCURRENCES = 5  # `show` lists this many of the newest occurrences.
 

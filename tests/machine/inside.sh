@@ -107,7 +107,7 @@ await 'systemctl list-units --all --no-legend "error-aggregator-sandbox@*" | wc 
 await 'pgrep -c sleep' 0
 
 say "systemd keeps the port for Sentry SDKs: nobody else gets it, and an event starts the node"
-key=$(aggregator enable --sentry | grep -oE '[0-9a-f]{32}' | head -1)
+key=$(aggregator enable --sentry | sed -n 's|^SENTRY_DSN=http://\([0-9a-f]*\)@.*|\1|p')
 systemctl stop error-aggregator.service 2>/dev/null
 runuser -u bob -- python3 -c 'import socket; socket.create_server(("127.0.0.1", 9465))' 2>/dev/null &&
     fail "bob got the port"

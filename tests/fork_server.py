@@ -15,6 +15,7 @@ import signal
 import socket
 import sys
 import threading
+from contextlib import suppress
 
 PRELOADED = (
     "node.roles.full",
@@ -44,7 +45,7 @@ def preload():
 
 def serve():
     """Returns only in a new process, with its command."""
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    signal.signal(signal.SIGCHLD, reap_children)
     with socket.socket(fileno=os.dup(0)) as requests:
         while descriptors := socket.recv_fds(requests, 1, 4)[1]:
             if not os.fork():
@@ -53,6 +54,13 @@ def serve():
             for each in descriptors:
                 os.close(each)
     os._exit(0)
+
+
+def reap_children(*_):
+    """Ignoring SIGCHLD would also reap them, but would discard the CPU times that `tests.costs` reads."""
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
 
 
 def supervise(descriptor, *streams):

@@ -13,7 +13,9 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import node.cluster.slim_libp2p  # noqa: F401  # some tests import libp2p before the node does
-from tests import forked
+from tests import base_directory, forked, isolation
+
+isolation.isolate_process()
 
 settings.register_profile(
     "any machine",
@@ -22,6 +24,11 @@ settings.register_profile(
     derandomize=bool(os.environ.get("AGGREGATOR_TEST_NO_SKIP")),
 )
 settings.load_profile("any machine")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_configure(config):
+    base_directory.use_short_base(config)
 
 
 @pytest.hookimpl(wrapper=True)

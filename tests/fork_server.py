@@ -17,6 +17,8 @@ import sys
 import threading
 from contextlib import suppress
 
+from tests.isolation import hide_installation
+
 PRELOADED = (
     "node.roles.full",
     "node.roles.light",
@@ -108,5 +110,6 @@ def exit_quickly(status):
 
 
 if __name__ == "__main__":
+    hide_installation()
     preload()
     become(**serve())

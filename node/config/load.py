@@ -15,7 +15,7 @@ from typing import Any, Literal, cast, get_origin
 
 import msgspec
 
-from aggregator.client.settings import fallback_runtime_directory, read_variable, trim
+from aggregator.client.settings import SYSTEM_SPOOL, fallback_runtime_directory, read_variable, trim
 from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from aggregator.times import is_bare_number
@@ -337,7 +337,7 @@ def places(config: Config, environment: Mapping[str, str], user: int | None = No
         or runtime / "ingest.sock"
     ).absolute()
     spool = read_variable("AGGREGATOR_SPOOL", environment)
-    spools = config.ingest.spool or ([spool] if spool else [f"/var/spool/{NAME}", str(state / "spool")])
+    spools = config.ingest.spool or ([spool] if spool else [SYSTEM_SPOOL, str(state / "spool")])
     return Places(
         directory=directory,
         ingest=ingest,

@@ -12,6 +12,7 @@ from node.config.load import standard_files
 from tests.docs.commands import ROOT, Command
 from tests.fleet.founding import reserve
 from tests.fleet.shop import eventually
+from tests.isolation import find_real_path
 
 # A minimal netcat for `nc -NU SOCKET`, because not every machine has one with Unix sockets.
 NETCAT = """\
@@ -45,13 +46,15 @@ class World:
             "XDG_RUNTIME_DIR": str(self.runtime),
             "AGGREGATOR_NODE_DIRECTORY": str(path / "state"),
             "AGGREGATOR_SOCKET": str(self.runtime / "error-aggregator" / "ingest.sock"),
+            "AGGREGATOR_SPOOL": str(path / "spool"),
             "AGGREGATOR_NETWORK_LISTEN": f"/ip4/127.0.0.1/tcp/{reserve(reserved)}",
             "AGGREGATOR_SENTRY_LISTEN": f"127.0.0.1:{reserve(reserved)}",
             "PYTHONPATH": str(ROOT),
             "LC_ALL": "C.UTF-8",
         }
         own, system = standard_files(self.environment)
-        if os.path.exists(system):  # the commands must not change the settings of an installed service
+        # The commands must not read or change the settings of an installed service.
+        if os.path.exists(find_real_path(system)):
             own.parent.mkdir(parents=True)
             own.touch(0o600)
 

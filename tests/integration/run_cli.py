@@ -57,6 +57,7 @@ class Home:
             "HOME": str(self.path),
             "AGGREGATOR_NODE_DIRECTORY": str(self.state),
             "AGGREGATOR_SOCKET": str(self.ingest),
+            "AGGREGATOR_SPOOL": str(self.path / "spool"),
             **self.variables,
         }
 

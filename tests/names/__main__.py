@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 from tests.names.fixture import KINDS, ROOT, expected_names, find_names, load, read_lines, save
+from tests.short_paths import find_short_parent
 
 INPUT_CHARS = 20_000  # longer inputs test limits, and nobody could review them
 PER_TEST = 60  # a test with more inputs makes them in a loop
@@ -16,7 +17,7 @@ NOTES = ("from", "release", "names", "renamed")
 
 
 def without_machine(entry):
-    text = re.sub(r"/tmp/pytest-of-\w+/pytest-\d+/\w+", "/srv/work", json.dumps(entry))
+    text = re.sub(rf"{re.escape(find_short_parent())}/pytest-\w+/\w+", "/srv/work", json.dumps(entry))
     for own, neutral in (
         (sys.prefix, "/srv/venv"),
         (sys.base_prefix, "/opt/python"),

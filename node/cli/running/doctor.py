@@ -17,6 +17,7 @@ from node.cli.tables import paint, safe, wrap
 from node.clock import SystemClock
 from node.config import ConfigError
 from node.config.live import LiveSettings
+from node.config.load import SYSTEM_RUNTIME
 from node.github.access import GitHubAccess
 from node.ops.doctor import case, examine, make_case
 from node.ops.doctor.case import ok, problem, unknown
@@ -25,7 +26,7 @@ from node.ops.doctor.machine import WILL_BE_UPGRADED
 from node.ops.doctor.sockets import check_client, check_client_spool
 
 START = "systemctl start error-aggregator, or aggregator node. If the node uses another socket: --socket PATH"
-SYSTEM_CONTROL = "/run/error-aggregator/control.sock"
+SYSTEM_CONTROL = str(SYSTEM_RUNTIME / "control.sock")
 NOT_RUNNING = "is not running here"
 STYLES = {case.OK: "32", case.PROBLEM: "1;31", case.UNKNOWN: "33"}
 

@@ -16,6 +16,7 @@ from node.config import SETTINGS, Config, ConfigError, edit, load, places, value
 from node.config.edit import sample, set_values
 from node.config.values import Duration, Size, to_toml
 from tests.integration.powers import without_powers
+from tests.isolation import SYSTEM_PATHS, find_real_path
 
 ROOT = Path(__file__).parents[3]
 NOTHING: dict[str, str] = {"HOME": "/nonexistent"}
@@ -364,6 +365,16 @@ def test_webhook_is_not_written_into_a_file_that_everybody_can_read(tmp_path: Pa
     assert "example.org" not in path.read_text()
 
 
+@pytest.fixture
+def real_paths(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The paths of the service are not hidden, but no service is installed."""
+    module = import_module("node.config.load")
+    for name in SYSTEM_PATHS["node.config.load"]:
+        monkeypatch.setattr(module, name, find_real_path(getattr(module, name)))
+    monkeypatch.setattr(module, "service_user", lambda: None)
+
+
+@pytest.mark.usefixtures("real_paths")
 def test_root_and_the_service_user_use_the_paths_of_the_service(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(import_module("node.config.load"), "service_user", lambda: 997)
     environment = {"HOME": "/root", "XDG_RUNTIME_DIR": "/run/user/0"}
@@ -375,6 +386,7 @@ def test_root_and_the_service_user_use_the_paths_of_the_service(monkeypatch: pyt
     assert other.control == Path("/run/user/1/error-aggregator/control.sock")
 
 
+@pytest.mark.usefixtures("real_paths")
 def test_paths_follow_user_and_environment() -> None:
     root = places(Config(), {}, user=0)
     assert str(root.directory) == "/var/lib/error-aggregator"

@@ -11,10 +11,10 @@ LONGEST_PARENT = 12  # bytes
 FALLBACK = "/tmp"
 
 
-def find_short_parent() -> str:
+def find_short_parent(longest: int = LONGEST_PARENT) -> str:
     """Returns the usual directory for temporary files if its path is short, and otherwise /tmp."""
     usual = os.path.realpath(tempfile.gettempdir())
-    return usual if len(os.fsencode(usual)) <= LONGEST_PARENT else FALLBACK
+    return usual if len(os.fsencode(usual)) <= longest else FALLBACK
 
 
 def make_short_directory(prefix: str) -> Path:
@@ -22,6 +22,6 @@ def make_short_directory(prefix: str) -> Path:
     return Path(tempfile.mkdtemp(prefix=prefix, dir=find_short_parent()))
 
 
-def shorten_tmpdir() -> None:
+def shorten_tmpdir(longest: int = LONGEST_PARENT) -> None:
     """Makes `tempfile` create short paths, in this process and in those that inherit its environment."""
-    os.environ["TMPDIR"] = tempfile.tempdir = find_short_parent()
+    os.environ["TMPDIR"] = tempfile.tempdir = find_short_parent(longest)

@@ -39,11 +39,10 @@ def test_default_paths_never_lead_to_the_installation_of_the_machine():
     assert [path for path in paths if not Path(path).is_relative_to(NOWHERE)] == []
 
 
-def test_forked_command_does_not_see_the_installation_of_the_machine(tmp_path):
-    variables = forked.ENVIRONMENT | {"HOME": str(tmp_path), "XDG_RUNTIME_DIR": ""}
-    done = forked.run([sys.executable, "-m", "node.cli", "errors"], env=variables)
-    assert done.returncode != 0
-    assert NOWHERE in done.stderr or str(tmp_path) in done.stderr
+def test_fork_does_not_see_the_installation_of_the_machine():
+    program = "from node.config.load import SYSTEM_FILE; print(SYSTEM_FILE)\n"
+    done = forked.run([sys.executable, "-m", "code"], env=forked.ENVIRONMENT, given=program)
+    assert f"{NOWHERE}/etc/error-aggregator/config.toml" in done.stdout
 
 
 def test_inherited_environment_has_an_empty_settings_file_and_its_own_socket():

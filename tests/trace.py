@@ -13,6 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from types import FrameType
 
+from tests.short_paths import find_short_parent
+
 ROOT = Path(__file__).parents[1]
 PACKAGES = (f"{ROOT}/aggregator/", f"{ROOT}/node/")
 MARK = "---"
@@ -75,7 +77,10 @@ def main() -> None:
         "service": "shop",
         "severity": "critical",
     }
-    with started("--search-lag", "0") as hub, tempfile.TemporaryDirectory() as directory:
+    with (
+        started("--search-lag", "0") as hub,
+        tempfile.TemporaryDirectory(dir=find_short_parent()) as directory,
+    ):
         log = Path(directory) / "trace.log"
         node = FilingNode(Path(directory), new_shop(hub), BY_HAND)
         node.program = ("-m", "tests.trace", str(log))

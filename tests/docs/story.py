@@ -19,6 +19,7 @@ from tests.fleet.shop import Shop, eventually
 from tests.fleet.workflows import Workflows, failing
 from tests.integration.hook import hook
 from tests.integration.standin import started
+from tests.short_paths import find_short_parent
 
 # These commands install the program or need systemd. `make show-install` runs them on a machine that it boots.
 _ON_A_REAL_MACHINE = ("make ", "sudo ")
@@ -157,7 +158,7 @@ class Story:
 def open_story():
     packages = {"requests": ("2.32.3", "requests"), "humanize": ("4.17.0", "humanize")}
     with (
-        tempfile.TemporaryDirectory() as directory,
+        tempfile.TemporaryDirectory(dir=find_short_parent()) as directory,
         started() as hub,
         hook() as chat,
         package_index(packages) as index,

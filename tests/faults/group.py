@@ -3,7 +3,6 @@
 import json
 import logging
 import shutil
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -19,6 +18,7 @@ from tests.faults.options import Options
 from tests.faults.record import read, rounds_of
 from tests.faults.round import run_round
 from tests.faults.scene import Scene
+from tests.short_paths import make_short_directory
 
 INTERRUPTED = 130  # exit status, as a shell uses it
 RESULT = "result "  # prefix of lines for the parent process
@@ -33,7 +33,7 @@ def run_group(asked: Options) -> int:
     end, done = time.monotonic() + asked.minutes * 60, rounds_of(read(asked.log))
     try:
         while asked.missing(asked.group, done) and time.monotonic() < end:
-            directory = Path(tempfile.mkdtemp(prefix=f"faults-{asked.group}-"))
+            directory = make_short_directory(f"faults-{asked.group}-")
             if trio.run(strike_all, asked, directory, done, end):
                 lab.unmount(directory)
                 shutil.rmtree(directory, ignore_errors=True)

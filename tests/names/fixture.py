@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 from tests.integration.programs import ROOT, environment
+from tests.short_paths import find_short_parent
 
 DATA = Path(__file__).with_name("data")
 KINDS = ("output", "trace", "sentry", "otlp", "ci", "program")
@@ -37,7 +38,7 @@ def expected_names(entry):
 
 def find_names(entries, checkout=ROOT):
     """The names that the code in `checkout` gives to each input."""
-    with tempfile.TemporaryDirectory() as name:
+    with tempfile.TemporaryDirectory(dir=find_short_parent()) as name:
         folder = Path(name)
         (folder / "inputs").write_text(json.dumps(entries))
         subprocess.run(

@@ -13,6 +13,7 @@ import msgspec
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.rules import RuleRequest
 from tests.fleet.shop import eventually
+from tests.short_paths import find_short_parent
 from tests.web.month import MACHINES, NOTABLE, name_of, occurrence_of, outage, record_of
 from tests.web.stage import chromium, shop_fleet, web_process
 
@@ -84,7 +85,7 @@ def main():
     print("Starting three nodes with four weeks of invented errors (about a minute).", flush=True)
     with (
         contextlib.suppress(KeyboardInterrupt),
-        tempfile.TemporaryDirectory() as directory,
+        tempfile.TemporaryDirectory(dir=find_short_parent()) as directory,
         shop_fleet(Path(directory), ("web1", "worker1", "gpu1")) as nodes,
         web_process(nodes[0]) as web,
     ):

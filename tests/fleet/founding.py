@@ -24,6 +24,7 @@ WINDOW = 2  # seconds: a shorter window than the usual 15 minutes
 KEYS = (fleet_file.NODE_KEY, fleet_file.NAME, fleet_file.KEY_NAME, MARKER_KEY)
 HOST = "127.0.0.1"
 LONG = 300.0  # seconds for a command, on a busy machine
+JOIN_ATTEMPTS = 5
 CONFIG = """\
 [node]
 directory = "{directory}/state"
@@ -114,6 +115,16 @@ def found(
     def run(name: str, *arguments: str, given: str = "") -> str:
         return cli(nodes[name].directory, *arguments, within=founded.place(name).within, given=given)
 
+    def join(name: str, token: str) -> str:
+        """`join` waits only ten seconds for an answer, which a busy machine can miss."""
+        for _ in range(JOIN_ATTEMPTS - 1):
+            try:
+                return run(name, "join", "--json", given=token)
+            except AssertionError as error:
+                if "no machine in the fleet responded" not in str(error):
+                    raise
+        return run(name, "join", "--json", given=token)
+
     first, *others = names
     within = [*founded.place(first).within, "env", f"AGGREGATOR_BUNDLE_WINDOW={window}s"]
     made = json.loads(cli(nodes[first].directory, "init", "--name", "test", "--json", within=within))
@@ -122,7 +133,7 @@ def found(
         reached = founded.address(first)
         token = run(first, "invite", "--uses", "50", "--address", reached, "--allow-loopback").strip()
         with ThreadPoolExecutor(2) as pool:
-            joined = [pool.submit(run, name, "join", "--json", given=token) for name in others]
+            joined = [pool.submit(join, name, token) for name in others]
             founded.peers |= {
                 name: json.loads(j.result())["node"] for name, j in zip(others, joined, strict=True)
             }

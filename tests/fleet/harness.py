@@ -86,7 +86,7 @@ class DaemonProcess:
         return self._process is not None and self._process.poll() is None
 
     def start(self) -> None:
-        """Start the node and wait until it listens."""
+        """Start the node and wait until it listens. A fleet member opens its network port before its socket."""
         with self.output.open("ab") as output:
             self._process = forked.start(
                 [*self.within, sys.executable, *self.program, "--config", str(self.config)],

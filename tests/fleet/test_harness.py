@@ -1,6 +1,7 @@
 """Tests of the test harness: a node that does not start leaves no process behind."""
 
 import os
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from hypothesis import strategies as st
 
 from aggregator.issues.due.schedule import next_run
 from tests.fleet.harness import DAY, DaemonProcess, interval_without_ticks
+from tests.fleet.machines import Machine
 
 
 class Deaf(DaemonProcess):
@@ -28,6 +30,15 @@ def test_node_that_does_not_start_in_time_leaves_no_process(tmp_path: Path) -> N
         pass
     with pytest.raises(ProcessLookupError):
         os.kill(node.started, 0)
+
+
+def test_fleet_member_listens_on_its_network_port_before_it_counts_as_started(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        machine = Machine(tmp_path, stack).found()
+        machine.stop()
+    network, ingest = machine.lines("event=listening")
+    assert "/tcp/" in network
+    assert str(machine.socket) in ingest
 
 
 @given(st.floats(1.6e9, 4e9))

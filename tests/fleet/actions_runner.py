@@ -16,6 +16,7 @@ from ruamel.yaml import YAML
 from aggregator.ci.template import make_template
 from tests.fleet.workflows import Workflows
 from tests.integration.programs import ROOT
+from tests.isolation import own_variables
 
 PROGRAMS = {
     "aggregator": f'PYTHONPATH="{ROOT}" exec "{sys.executable}" -m aggregator "$@"',
@@ -83,6 +84,7 @@ class ActionsRunner(Workflows):
         variables = {
             "PATH": f"{self.folder}:{os.environ['PATH']}",
             "HOME": home,
+            **own_variables(),
             "RUNNER_TEMP": home,
             "RUNNER_TOOL_CACHE": home,
             "GITHUB_OUTPUT": outputs,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.faults.lab import make_rooms, unshare
+from tests.faults.lab import make_rooms, unshare, why_no_rooms
 from tests.fleet.fleet import FleetNode, name
 from tests.fleet.founding import cli
 from tests.fleet.harness import ROOT
@@ -20,6 +20,8 @@ from tests.sender import error
 
 @pytest.mark.slow
 def test_ten_nodes_join_with_one_invitation_and_use_the_repository_of_the_fleet(tmp_path):
+    if reason := why_no_rooms():
+        pytest.skip(reason)
     subprocess.run([*unshare(), sys.executable, "-m", __name__, tmp_path], cwd=ROOT, check=True)
 
 

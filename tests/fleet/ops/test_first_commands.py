@@ -15,6 +15,7 @@ import pytest
 
 from tests.fleet.harness import PATIENCE, ROOT
 from tests.fleet.shop import eventually
+from tests.isolation import own_variables
 
 CRASH = "import aggregator; aggregator.install(service='oven', on_absent='drop'); 1 / 0"
 
@@ -24,6 +25,8 @@ class Shell:
 
     def __init__(self, home, *mounts):
         self.home = home
+        if os.path.isdir("/etc/error-aggregator"):
+            mounts += ("--tmpfs", "/etc/error-aggregator")
         self.prefix = [
             *("bwrap", "--dev-bind", "/", "/", "--tmpfs", "/run", "--tmpfs", "/var/lib", *mounts),
             *("--remount-ro", "/run", "--unshare-user", "--uid", "4321", "--gid", "4321"),
@@ -33,7 +36,6 @@ class Shell:
             "PATH": os.environ["PATH"],
             "PYTHONPATH": str(ROOT),
             "HOME": str(home),
-            "AGGREGATOR_CONFIG": str(home / "config.toml"),
             "AGGREGATOR_SPOOL": str(home / "spool"),
             "AGGREGATOR_NETWORK_ENABLED": "false",
             "AGGREGATOR_GITHUB_API_URL": "http://127.0.0.1:9",
@@ -124,7 +126,7 @@ def test_second_init_knows_whether_issues_are_on(home):
 
 def test_long_error_message_wraps_on_a_terminal_but_not_in_a_pipe(tmp_path):
     command = [sys.executable, "-m", "node.cli", "--socket", str(tmp_path / "none"), "errors"]
-    options = {"env": {"HOME": str(tmp_path)}, "cwd": ROOT, "timeout": PATIENCE}
+    options = {"env": {"HOME": str(tmp_path), **own_variables()}, "cwd": ROOT, "timeout": PATIENCE}
     piped = subprocess.run(command, capture_output=True, text=True, **options).stderr
     ours, theirs = pty.openpty()
     with open(ours, "rb", buffering=0) as screen, open(theirs, "wb") as terminal:

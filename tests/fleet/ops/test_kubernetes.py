@@ -1,8 +1,6 @@
 """The manifests in `configs/containers` are valid, and their commands set up a fleet as the manual says."""
 
-import os
 import re
-import shutil
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -15,6 +13,7 @@ from tests.fleet.harness import ROOT
 from tests.fleet.kubernetes_schema import find_violations
 from tests.fleet.machines import wait_for
 from tests.fleet.pods import EXAMPLES, HOSTS, Cluster, Pod, read_manifests
+from tests.needs import needs_root, needs_sandbox
 
 WORKER = "import aggregator; aggregator.install('crawler'); raise LookupError('no page today')"
 MANUAL = (ROOT / "docs" / "autoscaling.md").read_text()
@@ -77,9 +76,9 @@ def wait_control(pod):
 
 
 @pytest.mark.long
+@needs_root
+@needs_sandbox
 def test_pods_found_a_fleet_that_gets_the_last_error_of_a_job(tmp_path_factory):
-    if os.geteuid() != 0 or not shutil.which("bwrap"):
-        pytest.skip("needs root and bubblewrap")
     with ExitStack() as stack:
         service, full = read_manifests("full-nodes.yaml", reserve(stack))
         cluster = Cluster(tmp_path_factory.mktemp("k"), stack, service)

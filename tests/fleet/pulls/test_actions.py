@@ -11,6 +11,8 @@ from tests.fleet.actions_runner import ActionsRunner
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
 from tests.fleet.workflows import comments, failing, job_log, labels
+from tests.isolation import own_variables
+from tests.needs import needs_sandbox
 
 pytestmark = pytest.mark.long
 
@@ -42,6 +44,7 @@ def pulls(shop):
     return shop.github.get("pulls?state=all").json()
 
 
+@needs_sandbox
 def test_failed_run_becomes_one_issue_and_one_draft_and_a_second_run_adds_none(ci, shop):
     red = ci.red(log=DENIED)
     assert ci.start(red) == ALL
@@ -61,6 +64,7 @@ def test_failed_run_becomes_one_issue_and_one_draft_and_a_second_run_adds_none(c
     assert shop.issue(1)["state"] == "closed"
 
 
+@needs_sandbox
 def test_only_a_manual_start_tries_again_and_an_engine_gets_no_token(ci, shop):
     test = "import unittest, cart\nclass Cart(unittest.TestCase):\n  def test_total(self): assert cart.TOTAL == 42\n"
     ci.context["secrets.ERROR_AGGREGATOR_PACKAGE_TOKEN"] = "for-the-private-copy"
@@ -85,6 +89,7 @@ def test_only_a_manual_start_tries_again_and_an_engine_gets_no_token(ci, shop):
     assert "needs-manual-fix" not in labels(shop.issue(1))
 
 
+@needs_sandbox
 def test_same_fix_for_another_error_gets_no_draft_but_a_person_may_ask_for_a_new_one(ci, shop):
     red, other = ci.red(log=DENIED), ci.red(log=DENIED, path=".github/workflows/other.yml")
     assert ci.start(red) == ci.start(other) == ALL
@@ -109,6 +114,7 @@ def test_forks_branches_tags_and_the_errors_of_a_fleet_get_no_attempt(ci, shop, 
     assert ci.start(ci.red(log=DENIED, event="workflow_run")) == ONLY_REPORT
 
 
+@needs_sandbox
 def test_patterns_of_the_repository_forbid_and_make_fixes(ci, shop):
     patterns = "[a]\npattern = 'no seat'\nfix = false\n[b]\npattern = 'is stale'\n"
     patterns += "command = ['cp', 'build.sh', 'copy.sh']\ncheck = ['test', '-e', 'copy.sh']\n"
@@ -127,6 +133,7 @@ def test_change_of_a_workflow_only_appears_in_the_issue(ci, shop):
     assert shop.github.get("git/matching-refs/heads/error-aggregator").json() == []
 
 
+@needs_sandbox
 def test_refused_draft_names_the_setting_and_blocks_no_later_attempt(ci, shop):
     permissions = ci.workflow["jobs"]["propose"]["permissions"]
     permissions["pull-requests"] = "read"
@@ -137,6 +144,7 @@ def test_refused_draft_names_the_setting_and_blocks_no_later_attempt(ci, shop):
     assert len(pulls(shop)) == 1
 
 
+@needs_sandbox
 def test_refused_branch_names_its_permissions_and_not_the_setting(ci, shop):
     ci.start(ci.red(log=DENIED), jobs=["report", "fix"])
     shop.fault("FLT-03", "POST", "git/trees$", times=9, status=403)
@@ -147,6 +155,7 @@ def test_refused_branch_names_its_permissions_and_not_the_setting(ci, shop):
 
 
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02"])
+@needs_sandbox
 def test_third_job_can_be_repeated_after_a_lost_request_or_answer(ci, shop, fault):
     shop.fault(fault, "POST", "pulls$")
     ci.start(ci.red(log=DENIED))
@@ -154,6 +163,7 @@ def test_third_job_can_be_repeated_after_a_lost_request_or_answer(ci, shop, faul
     assert len(pulls(shop)) == 1
 
 
+@needs_sandbox
 def test_third_job_checks_the_result_itself(ci, shop):
     ci.workflow["env"]["AGGREGATOR_PULLS_PROTECTED"] = "deploy/*"
     ci.start(ci.red(log=DENIED), jobs=["report", "fix"])
@@ -186,11 +196,13 @@ def test_third_job_checks_the_result_itself(ci, shop):
     assert shop.github.get("git/matching-refs/heads/error-aggregator").json() == []
 
 
+@needs_sandbox
 def test_try_takes_a_run_a_job_or_a_log(ci, shop, tmp_path):
     def attempt(*options, log=""):
         variables = {
             "PATH": os.environ["PATH"],
             "HOME": tmp_path,
+            **own_variables(),
             "GITHUB_TOKEN": ci.token(actions="read", contents="read"),
             "AGGREGATOR_GITHUB_API_URL": shop.hub.url,
         }

@@ -18,9 +18,10 @@ from tests.integration.pulls.fixers.test_engine import (
     REPAIR,
     serve_model,
 )
+from tests.needs import needs_sandbox
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, needs_sandbox]
 
 GREET = """
 echo 'greet = lambda name: f"Hello, {name}"' >greet.py

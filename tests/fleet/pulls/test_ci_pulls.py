@@ -5,9 +5,11 @@ import pytest
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
 from tests.fleet.workflows import Workflows, comments, job_log
+from tests.needs import needs_sandbox
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_failure_that_returns_after_a_merge_gets_a_new_pull_request_and_a_flaky_one_gets_none(
     start, shop
 ):
@@ -46,6 +48,7 @@ def test_failure_that_returns_after_a_merge_gets_a_new_pull_request_and_a_flaky_
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_failure_on_a_release_branch_gets_a_draft_against_that_branch_after_a_comment(start, shop):
     def pulls():
         return shop.github.get("pulls?state=all").json()

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.fleet.shop import eventually
+from tests.needs import needs_sandbox
 
 FRAME = {"function": "<module>", "file": "/srv/shop/worker.py", "line": 1}
 CRASH = {
@@ -40,6 +41,7 @@ deploy = { pattern = 'run[.]sh', programs = true, advice = "Commit scripts from 
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_own_categories_show_in_issues_drafts_and_commands(shop, start, tmp_path):
     def list_states():
         return sorted(row["state"] for row in node.cli("pulls", "list"))

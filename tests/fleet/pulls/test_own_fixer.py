@@ -5,6 +5,7 @@ import pytest
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
 from tests.fleet.workflows import Workflows, job_log
+from tests.needs import needs_sandbox
 
 PATTERNS = """\
 [generated]
@@ -22,6 +23,7 @@ FILES = {
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_command_of_a_pattern_becomes_a_draft_that_is_followed(start, shop, tmp_path):
     def find_row(**wanted):
         node.cli("bundle", "--now")

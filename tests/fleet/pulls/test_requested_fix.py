@@ -3,9 +3,11 @@
 import pytest
 
 from tests.fleet.shop import eventually
+from tests.needs import needs_sandbox
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_operator_approves_the_fix_of_a_labelled_issue(shop, start):
     shop.hub.steer("/commits", {"repository": shop.name, "files": {"backup.sh": "#!/bin/sh\n"}})
     issue = {

@@ -16,8 +16,9 @@ from tests.integration.pulls.fixers.test_engine import (
     REPAIR,
     serve_model,
 )
+from tests.needs import needs_sandbox
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, needs_sandbox]
 
 ERROR = {"type": "ZeroDivisionError", "message": "division by zero", "count": 3}
 LINT = "mean.py:1:1: E731 Do not assign a `lambda` expression, use a `def`"

@@ -12,8 +12,9 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROJECT, PROVE, REPAIR
 from tests.integration.pulls.test_workplace import CASE, NOTE, UNITTEST, plan
+from tests.needs import needs_sandbox
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, needs_sandbox]
 
 PYTEST = "pip install -q pytest==8.3.5; python -m pytest -q"
 PLAIN = """for each in test_*.py; do python -c "from ${each%.py} import *; 'T' in dir() and T().test_it()"; done"""

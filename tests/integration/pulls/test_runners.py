@@ -10,8 +10,9 @@ from aggregator.pulls.fix import Comparison, use_environment
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROVE, REPAIR
 from tests.integration.pulls.test_workplace import RED, plan
+from tests.needs import needs_sandbox
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, needs_sandbox]
 
 PYTEST = "pytest==8.3.5"
 PYTHON = {

@@ -112,6 +112,7 @@ COPY_CODE = """cd "$TMPDIR"/tests/lib/*/site-packages; mkdir -p shop.dist-info
     ids=["code", "requirements", "setup", "copied-code"],
 )
 @pytest.mark.long
+@needs_sandbox
 async def test_final_check_reuses_only_its_own_packages_and_only_if_they_stay_the_same(
     edit, later_step, notes
 ):

@@ -43,6 +43,7 @@ def plan(check, *lines, record=RECORD, **fields):
     ],
 )
 @pytest.mark.long
+@needs_sandbox
 async def test_engine_does_not_start_if_the_check_cannot_run(check, files, why):
     checked = await check_fix(plan(check, EXPLAIN), files)
     assert why in checked.cannot_run
@@ -50,6 +51,7 @@ async def test_engine_does_not_start_if_the_check_cannot_run(check, files, why):
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_missing_python_and_slow_check_are_reasons(tmp_path):
     assert "Python 3.99" in (await check_fix(plan(UNITTEST, pythons=("3.99",)), PROJECT)).cannot_run
     limits = sandbox.LIMITS._replace(seconds=30)
@@ -67,12 +69,14 @@ async def test_missing_python_and_slow_check_are_reasons(tmp_path):
     ],
 )
 @pytest.mark.long
+@needs_sandbox
 async def test_check_without_tests_or_with_the_reported_error_does_run(check, tests, prove):
     files = {"mean.py": PROJECT["mean.py"], **tests}
     assert why_wrong(await check_fix(plan(check, REPAIR, prove), files)) == ""
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_only_the_red_test_that_ci_reported_proves_a_fix():
     files = PROJECT | {"limit.py": "N = 1", "test_a.py": "import limit\n" + CASE % "assert limit.N > 1"}
     for name, is_proven in (("test_it (test_a.T)", True), ("test_it (test_b.T)", False)):
@@ -82,6 +86,7 @@ async def test_only_the_red_test_that_ci_reported_proves_a_fix():
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_description_names_the_check_that_ran_and_all_findings():
     lines = f'grep -q "tests: {UNITTEST}" "$0"', REPAIR, PROVE, "rm test_mean.py", "touch repro.py"
     end = 'git add -A; git commit -qm Fix; echo 7 >"$TMPDIR/cents"; echo out of money; false'
@@ -101,12 +106,14 @@ async def test_description_names_the_check_that_ran_and_all_findings():
     [("echo 'mean = lambda _: 0' >mean.py", "test_one"), ("echo '# untidy' >>mean.py", "untidy")],
 )
 @pytest.mark.long
+@needs_sandbox
 async def test_old_red_test_hides_neither_a_broken_test_nor_a_later_step(harm, why):
     fix = plan(f"{UNITTEST} -f && ! grep untidy mean.py", REPAIR, PROVE, harm)
     assert why in why_wrong(await check_fix(fix, RED))
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_engine_has_the_environment_of_the_check_and_alone_has_the_key():
     check = f"""test -z "$AGENT_MODEL_API_KEY"; python3 -m venv --without-pip env; . env/bin/activate
         date +%N >made.py; date +%N >stamp; {UNITTEST}"""
@@ -130,6 +137,7 @@ async def test_copy_has_the_tag_of_the_archive(tmp_path):
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_needed_files_and_those_of_an_earlier_round_are_no_scratch():
     needed = """touch debug.py rates.csv; echo 'import debug; open("rates" + ".csv")' >>mean.py"""
     rest = "mkdir a migrations; touch migrations/0002.py mean.py.orig run.log SUMMARY.md a/b_old.py a/run_fix.py"
@@ -143,6 +151,7 @@ async def test_needed_files_and_those_of_an_earlier_round_are_no_scratch():
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_check_of_the_operator_blocks_a_fixer_only_with_new_failures():
     fix = Fix(
         fixer="test", title="", reason="", check=(("test", "-e", "new"),), changes=(Change("new", b""),)
@@ -154,6 +163,7 @@ async def test_check_of_the_operator_blocks_a_fixer_only_with_new_failures():
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_own_fixer_is_checked_with_its_change_committed():
     generate = script("", "cp source out.log; rm -f stale")
     fix = Fix(
@@ -168,6 +178,7 @@ async def test_own_fixer_is_checked_with_its_change_committed():
 
 
 @pytest.mark.long
+@needs_sandbox
 async def test_finished_change_is_checked_although_the_engine_hangs(monkeypatch):
     monkeypatch.setattr("node.sandbox.steps.RESERVE", 0.992)
     monkeypatch.setattr("node.sandbox.steps.LATER_RUNS", 0)
@@ -181,6 +192,7 @@ async def test_finished_change_is_checked_although_the_engine_hangs(monkeypatch)
     [("N = 2", "N == 2", True), ("N = 2", "N > 0", True), ("M = 1", "N == M == 1", False)],
 )
 @pytest.mark.long
+@needs_sandbox
 async def test_edited_test_needs_approval_if_its_old_form_fails(code, test, is_doubted):
     files = PROJECT | {
         "limit.py": "N = 1\n",

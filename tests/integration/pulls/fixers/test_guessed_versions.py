@@ -6,8 +6,9 @@ from aggregator.pulls.checks.loading import load_python
 from aggregator.pulls.fix import Change, Fix, script, use_environment
 from tests.integration.projects import INDEX, check_fix
 from tests.integration.pulls.fixers.test_try_fix import MISSING, attempt, git, write
+from tests.needs import needs_sandbox
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, needs_sandbox]
 
 NODE = {
     "web.js": "const status = require('http-status')\nexports.missing = () => status.NOT_FOUND\n",

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from tests.integration.programs import ROOT
+from tests.isolation import own_variables
 from tests.needs import needs_sandbox
 
 ERROR = 'Traceback (most recent call last):\n  File "/srv/rates.py", line 1, in rate\n    pass\nKeyError: 7\n'
@@ -43,6 +44,7 @@ def run_engine(tmp_path, engine, *options, files=FILES, **variables):
     variables |= {
         "PATH": os.environ["PATH"],
         "HOME": str(tmp_path),
+        **own_variables(),
         "AGGREGATOR_PULLS_ENGINE": "sh,engine.sh",
     }
     command = [sys.executable, "-m", "aggregator", "pulls", "try", "--checkout", tmp_path, *options]
@@ -52,6 +54,7 @@ def run_engine(tmp_path, engine, *options, files=FILES, **variables):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
     tried = json.loads(try_engine(tmp_path, REPAIR, "--json"))
     assert "+RATES = {7: 1}" in tried["fix"]["diff"]
@@ -68,6 +71,7 @@ def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_check_is_recommended_only_after_it_has_run(tmp_path):
     assert "python -m unittest" in run_engine(tmp_path, REPAIR).stderr
     assert run_engine(tmp_path, REPAIR, "--no-check").stderr == ""
@@ -85,6 +89,7 @@ def test_check_that_cannot_run_keeps_the_engine_from_starting(tmp_path):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_diagnosis_of_an_engine_that_declines_is_shown_once(tmp_path):
     text = try_engine(tmp_path, REPAIR.splitlines()[-1], AGGREGATOR_PULLS_CHECK="python3,-m,unittest")
     assert text.startswith("No fix")
@@ -92,6 +97,7 @@ def test_diagnosis_of_an_engine_that_declines_is_shown_once(tmp_path):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_task_for_a_clone_has_the_last_commit_of_the_failing_line(tmp_path):
     (tmp_path / "rates.py").write_text("pass\n")
     git = ["git", "-C", tmp_path, "-c", "user.name=writer", "-c", "user.email=writer@localhost"]
@@ -106,6 +112,7 @@ def test_task_for_a_clone_has_the_last_commit_of_the_failing_line(tmp_path):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_text_has_the_parts_of_the_draft_in_paragraphs(tmp_path):
     explain = (
         "printf 'Title: Add rate 7\\nCause: `RATES` lacks *7*.\\nPartial: 8 fails.' >$TMPDIR/explanation"

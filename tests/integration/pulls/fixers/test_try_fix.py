@@ -16,6 +16,7 @@ from node.sandbox.runner import is_ignored
 from tests.fleet.package_index import package_index
 from tests.integration.programs import ROOT
 from tests.integration.projects import INDEX, changed_files, check_fix
+from tests.isolation import own_variables
 from tests.needs import needs_sandbox
 
 TRACE = 'Traceback (most recent call last):\n  File "/srv/jobs.py", line 1, in <module>\n    pass\n'
@@ -45,6 +46,7 @@ def run(folder, error, *options, **variables):
     environment = {
         "PATH": os.environ["PATH"],
         "HOME": str(folder),
+        **own_variables(),
         "AGGREGATOR_PULLS_ENVIRONMENT": ",".join(variables),
         **variables,
     }
@@ -99,6 +101,7 @@ def test_reason_and_wrong_input_are_explained(tmp_path):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_resolver_respects_the_oldest_python_and_the_other_pins(tmp_path, index):
     project = '[project]\nrequires-python = ">=3.8"\ndependencies = ["six==1.0"]\n'
     files = {"jobs.py": "import arrow\nraise OSError('no database')\n", "pyproject.toml": project}
@@ -108,6 +111,7 @@ def test_resolver_respects_the_oldest_python_and_the_other_pins(tmp_path, index)
 
 
 @pytest.mark.slow
+@needs_sandbox
 def test_older_major_version_is_chosen_if_the_file_needs_it(tmp_path, index):
     diff, reason = attempt(
         tmp_path, DEPOT | {"jobs.py": "from arrow import old\n"}, MISSING, PIP_INDEX_URL=index
@@ -117,6 +121,7 @@ def test_older_major_version_is_chosen_if_the_file_needs_it(tmp_path, index):
 
 
 @pytest.mark.long
+@needs_sandbox
 def test_sandbox_finds_the_release_that_removed_a_name(tmp_path):
     releases = [("tide", f"1.{minor}", "tide", "old = 1" * (minor < 2)) for minor in range(4)]
     files = {"jobs.py": "from tide import old\n", "requirements.txt": "tide>=1\n"}
@@ -131,6 +136,7 @@ def test_sandbox_finds_the_release_that_removed_a_name(tmp_path):
 
 
 @pytest.mark.slow
+@needs_sandbox
 def test_application_of_express_4_gets_express_4_despite_its_prepare_script(tmp_path):
     manifest = {"scripts": {"prepare": "lefthook install"}, "dependencies": {"ws": "^8.0.0"}}
     files = {

@@ -14,9 +14,9 @@ import time
 from pathlib import Path
 
 from tests.fleet.harness import ROOT
-from tests.fleet.machines import unpack_release
 from tests.integration.projects import INDEX
 from tests.integration.pulls.fixers.test_engine import EXPLAIN, serve_model
+from tests.releases import unpack_release
 
 PROJECT = {
     "requirements.txt": "flask==3.1.0\nrequests==2.32.3\npyyaml==6.0.2\n",
@@ -66,7 +66,7 @@ def main() -> None:
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name:
         room = Path(name)
-        sources = {"before": unpack_release(options.before, room / "source"), "after": ROOT}
+        sources = {"before": unpack_release(options.before), "after": ROOT}
         for folder in ("shop", *sources):
             (room / folder).mkdir()
         for path, text in PROJECT.items():

@@ -9,7 +9,7 @@ import time
 from tests import forked
 from tests.fleet.fleet import PATIENCE, FleetNode
 from tests.fleet.founding import listening, reserve
-from tests.fleet.harness import NO_TICKS, ROOT
+from tests.fleet.harness import NO_TICKS
 
 
 def wait_for(condition):
@@ -32,13 +32,6 @@ def let_file(machine, shop):
         "AGGREGATOR_FILING_ISSUES_PER_HOUR": "100",
         "AGGREGATOR_FILING_ISSUES_PER_DAY": "100",
     }
-
-
-def unpack_release(commit, source):
-    source.mkdir()
-    archive = subprocess.check_output(["git", "archive", commit, "aggregator", "node"], cwd=ROOT)
-    subprocess.run(["tar", "x"], cwd=source, input=archive, check=True)
-    return source
 
 
 class Machine(FleetNode):

@@ -10,10 +10,11 @@ import pkgutil
 import pytest
 
 from tests.fleet.harness import ROOT
-from tests.fleet.machines import unpack_release
+from tests.releases import unpack_release
 
 # By release, the latest first: the names that no short wrapper can serve. The changelog names them. Never add one.
 LOST = {
+    "4f0f8478": set(),
     "91f20e29": set(),
     "f9955710": set(),
     "849eca69": set(),
@@ -88,8 +89,8 @@ def find_broken(source):
 
 @pytest.mark.long
 @pytest.mark.parametrize("release", LOST)
-def test_released_functions_keep_their_names_and_arguments(release, tmp_path):
-    assert set(find_broken(unpack_release(release, tmp_path / "source"))) == LOST[release]
+def test_released_functions_keep_their_names_and_arguments(release):
+    assert set(find_broken(unpack_release(release))) == LOST[release]
 
 
 def test_lost_name_and_changed_arguments_are_noticed(tmp_path):
@@ -137,8 +138,8 @@ def find_needless(modules, released):
 
 
 @pytest.mark.long
-def test_new_function_is_public_only_if_another_source_file_uses_it(tmp_path):
-    released = dict(parse_modules(unpack_release(next(iter(LOST)), tmp_path / "source")))
+def test_new_function_is_public_only_if_another_source_file_uses_it():
+    released = dict(parse_modules(unpack_release(next(iter(LOST)))))
     modules = dict([*parse_modules(ROOT, "aggregator/**/*.py"), *parse_modules(ROOT, "node/**/*.py")])
     assert find_needless(modules, released) == [], "begin their names with an underscore"
 

@@ -14,7 +14,8 @@ from node.cli.command import Cli
 from node.cli.errors.mcp import Tools
 from tests import forked
 from tests.fleet.fleet import PATIENCE, name
-from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
+from tests.fleet.machines import Machine, let_file, wait_for
+from tests.releases import unpack_release
 from tests.sender import error
 from tests.web.stage import web_process
 
@@ -30,9 +31,7 @@ def stack():
 def found_with_release(machine, release):
     """Only the node runs the release. Later commands run today's code."""
     today = machine.environment
-    machine.environment = today | {
-        "PYTHONPATH": str(unpack_release(release, machine.directory / "source"))
-    }
+    machine.environment = today | {"PYTHONPATH": str(unpack_release(release))}
     machine.found()
     machine.environment = today
 
@@ -104,7 +103,7 @@ def test_node_filters_by_the_assignees_that_an_older_machine_has_read_on_github(
 def test_machine_that_shares_no_assignees_is_named(tmp_path, stack, shop):
     filer, reader = (Machine(tmp_path / each, stack) for each in ("filer", "reader"))
     let_file(filer, shop)
-    filer.environment["PYTHONPATH"] = str(unpack_release("125679bd", tmp_path / "source"))
+    filer.environment["PYTHONPATH"] = str(unpack_release("125679bd"))
     reader.join(filer.found().invite()).start()
     wait_for(lambda: filer.peer in reader.control.status().leader.values())
     with pytest.raises(Refused, match="too old to share their assignees: upgrade it"):

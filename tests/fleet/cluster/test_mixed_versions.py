@@ -13,8 +13,8 @@ from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.releases import ReleaseFilter
 from tests.benchmarks.fleet_size.state import DAY, HOUR, Size, write_state
 from tests.fleet.fleet import name
-from tests.fleet.harness import ROOT
-from tests.fleet.machines import Machine, unpack_release, wait_for
+from tests.fleet.machines import Machine, wait_for
+from tests.releases import unpack_release
 from tests.sender import error
 
 pytestmark = pytest.mark.slow
@@ -36,9 +36,7 @@ def add_unknown_decisions(machine):
 
 
 def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
-    source = unpack_release("1705ea18", tmp_path / "source")
-    # That release imports all of libp2p, and this environment lacks the unused dependencies.
-    (source / "node/__init__.py").write_text((ROOT / "node/cluster/slim_libp2p.py").read_text())
+    source = unpack_release("1705ea18")
     token = shop.hub.steer("/tokens", {"login": "old", "repository": shop.name, "permission": "push"})[
         "token"
     ]
@@ -143,7 +141,7 @@ def test_old_node_that_returns_with_former_members_and_old_pages_does_no_harm(tm
     now = time.time()
     with ExitStack() as stack:
         machines = one, old, late = [Machine(tmp_path / each, stack) for each in ("one", "old", "late")]
-        old.environment["PYTHONPATH"] = str(unpack_release("125679bd", tmp_path / "source"))
+        old.environment["PYTHONPATH"] = str(unpack_release("125679bd"))
         old.join(one.found().invite())
         one.stop()
         recent, every = give_a_past(one, now)
@@ -192,7 +190,7 @@ def test_old_node_that_returns_with_former_members_and_old_pages_does_no_harm(tm
 def test_old_node_blocks_light_invitations_and_gets_no_light_pages_when_it_returns(tmp_path, release):
     with ExitStack() as stack:
         full = one, two, old = [Machine(tmp_path / each, stack) for each in ("one", "two", "old")]
-        old.environment["PYTHONPATH"] = str(unpack_release(release, tmp_path / "source"))
+        old.environment["PYTHONPATH"] = str(unpack_release(release))
         invitation = one.found().invite("--uses", "2")
         for machine in (two, old):
             machine.join(invitation).start()
@@ -227,7 +225,7 @@ def test_old_node_blocks_light_invitations_and_gets_no_light_pages_when_it_retur
 def test_old_node_without_monthly_counts_shares_a_fleet_and_upgrades_whole(tmp_path, release):
     with ExitStack() as stack:
         machines = old, new = [Machine(tmp_path / each, stack) for each in ("old", "new")]
-        old.environment["PYTHONPATH"] = str(unpack_release(release, tmp_path / "source"))
+        old.environment["PYTHONPATH"] = str(unpack_release(release))
         old.found().stop()
         _, every = give_a_past(old, time.time())
         old.start()
@@ -263,7 +261,7 @@ def test_light_and_full_node_of_different_releases_count_exactly(tmp_path, old_r
     with ExitStack() as stack:
         full, light = Machine(tmp_path / "full", stack), Machine(tmp_path / "light", stack)
         old = full if old_role == "full" else light
-        old.environment["PYTHONPATH"] = str(unpack_release("7725e727", tmp_path / "source"))
+        old.environment["PYTHONPATH"] = str(unpack_release("7725e727"))
         light.join(full.found().invite("--light")).start()
         light.report_now([error(1)] * 2)
         wait_for(lambda: full.counts() == {name(1): 2})

@@ -16,7 +16,8 @@ from node.api.words.markdown import error_markdown
 from node.ingest.sentry import load_key
 from tests.fleet.founding import HOST, reserve
 from tests.fleet.harness import ROOT
-from tests.fleet.machines import Machine, unpack_release, wait_for
+from tests.fleet.machines import Machine, wait_for
+from tests.releases import unpack_release
 from tests.sender import error
 
 pytestmark = pytest.mark.long
@@ -126,7 +127,7 @@ def test_stopped_and_outdated_machines_are_named(tmp_path):
             Machine(tmp_path / name, stack).named() for name in ("desk", "web1", "web2")
         )
         reader.found()
-        old.environment["PYTHONPATH"] = f"{unpack_release('0065cf76', tmp_path / 'source')}:{ROOT}"
+        old.environment["PYTHONPATH"] = f"{unpack_release('0065cf76')}:{ROOT}"
         for machine in (stopped, old):
             machine.join(reader.invite()).start()
             machine.wait_linked(reader)

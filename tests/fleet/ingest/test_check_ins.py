@@ -6,7 +6,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests import forked
-from tests.fleet.machines import Machine, unpack_release, wait_for
+from tests.fleet.machines import Machine, wait_for
+from tests.releases import unpack_release
 
 
 def run_job(machine, name, status=0):
@@ -55,7 +56,7 @@ def test_old_node_counts_only_failures_and_has_the_runs_after_its_upgrade(tmp_pa
         run_job(machine, "spooled")
         run_job(machine, "spooled badly", status=3)
         today = machine.environment
-        machine.environment = today | {"PYTHONPATH": str(unpack_release(release, tmp_path / "source"))}
+        machine.environment = today | {"PYTHONPATH": str(unpack_release(release))}
         machine.start()
         machine.environment = today
         (line,) = run_job(machine, "sent").splitlines()
@@ -75,7 +76,7 @@ def test_light_node_keeps_a_run_until_its_full_node_is_upgraded(tmp_path):
     with ExitStack() as stack:
         full = Machine(tmp_path / "full", stack)
         today = full.environment
-        full.environment = today | {"PYTHONPATH": str(unpack_release("00ccfadf", tmp_path / "source"))}
+        full.environment = today | {"PYTHONPATH": str(unpack_release("00ccfadf"))}
         worker = Machine(tmp_path / "worker", stack).join(full.found().invite("--light"))
         worker.start()
         run_job(worker, "backup", status=3)

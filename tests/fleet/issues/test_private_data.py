@@ -14,8 +14,9 @@ from node.ingest.sentry import load_key
 from tests import forked, marked
 from tests.fleet.founding import HOST, reserve
 from tests.fleet.harness import ROOT
-from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
+from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import eventually
+from tests.releases import unpack_release
 
 STREET = "9 Wren Lane"
 PROGRAM = """
@@ -123,7 +124,7 @@ def test_log_fields_follow_the_setting(start, tmp_path):
 def test_filer_of_the_last_release_does_not_publish_log_fields(shop, tmp_path):
     with ExitStack() as stack:
         filer, worker = (Machine(tmp_path / name, stack) for name in ("old", "new"))
-        filer.environment["PYTHONPATH"] = f"{unpack_release('7725e727', tmp_path / 'source')}:{ROOT}"
+        filer.environment["PYTHONPATH"] = f"{unpack_release('7725e727')}:{ROOT}"
         let_file(filer, shop)
         filer.found()
         worker.join(filer.invite()).start()

@@ -12,8 +12,9 @@ import pytest
 from node.api.schemas.errors import ErrorFilter
 from tests import forked
 from tests.fleet.fleet import PATIENCE, name
-from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
+from tests.fleet.machines import Machine, let_file, wait_for
 from tests.leftovers import files_with
+from tests.releases import unpack_release
 from tests.sender import error
 
 PHRASE = "Erna Beispiel lives in Tulip Lane"
@@ -160,7 +161,7 @@ def test_planted_phrase_leaves_all_state_directories_also_of_stopped_nodes(new, 
 def test_earlier_release_is_named_brings_nothing_back_and_obeys_after_its_upgrade(new, tmp_path):
     first, *earlier = first, old, worker = [*map(new, ("first", "old", "worker"))]
     first.found()
-    source, today = unpack_release(BEFORE_ERASE, tmp_path / "source"), first.environment["PYTHONPATH"]
+    source, today = unpack_release(BEFORE_ERASE), first.environment["PYTHONPATH"]
     for machine, invitation in ((old, first.invite()), (worker, first.invite("--light"))):
         machine.join(invitation).environment["PYTHONPATH"] = f"{source}:{today}"
         machine.start()

@@ -9,10 +9,10 @@ import trio
 from aggregator.state.patterns import is_pattern
 from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, until
 from tests.fleet.founding import cli
-from tests.fleet.harness import ROOT
-from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
+from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import count_in
 from tests.noisy import declined, signature_of
+from tests.releases import unpack_release
 
 NAMES = ("alice", "bob", "carol")
 
@@ -25,14 +25,7 @@ def make(tmp_path_factory):
     def make_machine(name, release=""):
         machine = Machine(directory / name, stack)
         if release:
-            source = unpack_release(release, machine.directory / "source")
-            machine.environment["PYTHONPATH"] = str(source)
-            if (
-                release == "1705ea18"
-            ):  # it imports all of libp2p, also the dependencies that are not installed
-                (source / "node/__init__.py").write_text(
-                    (ROOT / "node/cluster/slim_libp2p.py").read_text()
-                )
+            machine.environment["PYTHONPATH"] = str(unpack_release(release))
         return machine
 
     with ExitStack() as stack:

@@ -8,7 +8,8 @@ from node.api.client import Refused
 from node.api.schemas.decisions import DecisionRequest
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.fleet import name
-from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
+from tests.fleet.machines import Machine, let_file, wait_for
+from tests.releases import unpack_release
 from tests.sender import error
 
 
@@ -47,7 +48,7 @@ def test_order_waits_until_an_old_filer_is_upgraded(tmp_path, shop):
         filer, other = (Machine(tmp_path / each, stack) for each in ("filer", "other"))
         let_file(filer, shop)
         upgraded = dict(filer.environment)
-        filer.environment["PYTHONPATH"] = str(unpack_release("2fcdd7b2", tmp_path / "source"))
+        filer.environment["PYTHONPATH"] = str(unpack_release("2fcdd7b2"))
         other.join(filer.found().invite()).start()
         other.wait_linked(filer)
         filer.report_now([error(1, count=3)])

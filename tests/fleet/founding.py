@@ -73,7 +73,9 @@ class Founded:
                 shutil.copy2(path, state / path.name)
 
 
-def cli(directory: Path, *arguments: str, within: Sequence[str] = (), given: str = "") -> str:
+def cli(
+    directory: Path, *arguments: str, within: Sequence[str] = (), given: str = "", **variables: str
+) -> str:
     """Run `aggregator ARGUMENTS` and return its output. Raises AssertionError with standard error if it fails."""
     command = [
         *within,
@@ -84,7 +86,7 @@ def cli(directory: Path, *arguments: str, within: Sequence[str] = (), given: str
         str(directory / "config.toml"),
         *arguments,
     ]
-    done = forked.run(command, env=environment_in(directory), given=given, timeout=LONG)
+    done = forked.run(command, env=environment_in(directory) | variables, given=given, timeout=LONG)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -112,8 +114,8 @@ def found(
         )
         nodes[name].within = place.within
 
-    def run(name: str, *arguments: str, given: str = "") -> str:
-        return cli(nodes[name].directory, *arguments, within=founded.place(name).within, given=given)
+    def run(name: str, *arguments: str, **options: str) -> str:
+        return cli(nodes[name].directory, *arguments, within=founded.place(name).within, **options)
 
     def join(name: str, token: str) -> str:
         """`join` waits only ten seconds for an answer, which a busy machine can miss."""
@@ -126,8 +128,9 @@ def found(
         return run(name, "join", "--json", given=token)
 
     first, *others = names
-    within = [*founded.place(first).within, "env", f"AGGREGATOR_BUNDLE_WINDOW={window}s"]
-    made = json.loads(cli(nodes[first].directory, "init", "--name", "test", "--json", within=within))
+    made = json.loads(
+        run(first, "init", "--name", "test", "--json", AGGREGATOR_BUNDLE_WINDOW=f"{window}s")
+    )
     founded.peers[first] = made["node"]
     with nodes[first]:
         reached = founded.address(first)

@@ -28,6 +28,7 @@ from tests.simulation.test_checks_can_fail import (
     AcknowledgesBeforeCommit,
     under,
 )
+from tests.simulation.truth import NOISE, error_of
 from tests.simulation.world import START, World
 from tests.unit.factories import name
 
@@ -211,6 +212,11 @@ def test_plan_that_breaks_a_promise_can_be_reduced(monkeypatch: pytest.MonkeyPat
     small = shrink(plan, breaks)
     assert breaks(small)
     assert len(small.steps) <= 4, [str(step) for step in small.steps]
+
+
+def test_checks_take_no_numbered_error_for_the_noisy_statement() -> None:
+    """The checks leave out the issue of that statement, so they would report such an error as never filed."""
+    assert NOISE not in {error_of(name(number)) for number in range(2 * checks.FORGED)}
 
 
 @pytest.mark.parametrize("errors", [60, pytest.param(500, marks=pytest.mark.slow)])

@@ -14,7 +14,8 @@ from aggregator.state.patterns import is_pattern
 from tests.noisy import signature_of
 from tests.simulation.plan import NOISY_USERS
 
-NOISE = f"{99:032x}"  # the one error that all messages of the noisy statement are
+# All messages of the noisy statement count as this one error. Its number is negative, so no other error can have it.
+NOISE = "-1"
 NOISY_SIGNATURES = frozenset(map(signature_of, range(NOISY_USERS)))
 
 

@@ -12,7 +12,10 @@ from tests.integration.standin import Hub
 
 PATIENCE = 120.0  # seconds for an eventual result, with many takeover ages and restarts
 BETWEEN = 0.1  # seconds between two checks
-COUNT = re.compile(r"^\*\*(?:at least )?([\d,]+) times?\b", re.MULTILINE)
+# After a day without an occurrence, the first line begins with "Last seen on".
+COUNT = re.compile(
+    r"^\*\*(?:Last seen on [\w ]+\.\*\* It occurred )?(?:at least )?([\d,]+) times?\b", re.MULTILINE
+)
 
 T = TypeVar("T")
 

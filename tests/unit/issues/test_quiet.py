@@ -20,6 +20,7 @@ from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.rules import Rule
 from node.config.values import QuietDays
+from tests.fleet.shop import count_in
 from tests.simulation import checks
 from tests.simulation.github import WRITES, Faults, VirtualGitHub
 from tests.simulation.world import World
@@ -80,6 +81,11 @@ def test_quiet_issue_says_so_once_then_announces_its_closing_and_closes(desk):
     (only,) = desk.github.issues[1].comments
     assert "has not occurred since 15 January 2027" in only.body
     assert (line_after(desk, 1), desk.github.calls) == (QUIET, ["ListIssues"])
+
+
+def test_first_line_states_the_count_at_every_stage(desk):
+    for days in (0.9, 0.2, 29, 7.01):
+        assert count_in({"body": line_after(desk, days)}) == 3
 
 
 def test_any_release_reopens_it_without_a_regression_and_it_never_closes_again(desk):

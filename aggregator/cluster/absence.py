@@ -3,9 +3,12 @@
 from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
+from msgspec.structs import replace
+
+from aggregator.cluster.presence import Seen
 from aggregator.cluster.replica import Replica
 from aggregator.counts.history import DAY
-from aggregator.state import kinds
+from aggregator.state import Decision, kinds
 
 
 class LastHeard(NamedTuple):
@@ -57,6 +60,8 @@ def find_absences(
             continue
         last = heard.get(peer, LastHeard(0.0, left=False))
         goodbye: int = goodbyes.get(peer) or member.goodbye
+        if _has_run_since(goodbye, replica.peers.seen.get(peer)):
+            goodbye = 0
         if goodbye or last.left:
             state = "left"
         elif peer in replica.peers.seen or (last.at and has_listened):
@@ -66,3 +71,28 @@ def find_absences(
         since = max(last.at, goodbye)
         found[peer] = Absence(state, since, now - max(since, member.joined) > DAY)
     return found
+
+
+def withdraw_outdated_goodbyes(replica: Replica, elapsed: float) -> list[Decision]:
+    """The decisions that withdraw the goodbyes of machines that have run again, and then fallen silent.
+
+    A node withdraws its goodbye when it starts, but it may die before a neighbour has fetched that decision. Each
+    result equals the lost decision, so it never outranks a later goodbye.
+    """
+    withdrawals: list[Decision] = []
+    for peer, seen in replica.peers.seen.items():
+        if replica.peers.state(peer, elapsed) != "away":
+            continue
+        stopped_at = replica.state.read(kinds.GOODBYE, peer)
+        if not stopped_at or not _has_run_since(stopped_at, seen):
+            continue
+        if goodbye := replica.state.find(kinds.GOODBYE, peer):
+            withdrawals.append(replace(goodbye, value=None, version=goodbye.version + 1))
+    return withdrawals
+
+
+def _has_run_since(goodbye: int, seen: Seen | None) -> bool:
+    """Both times come from the clock of that machine. The time of a goodbye is rounded down to a whole second."""
+    if seen is None or seen.presence.leaving:
+        return False
+    return seen.presence.at - seen.presence.ahead >= goodbye + 1

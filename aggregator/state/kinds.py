@@ -136,7 +136,7 @@ INVITATION = Declared("invitation", OF_NAME, InvitationUse)
 WARNED = Declared("warned", OF_NAME, int, has_type(Whole))
 # the host name of the machine, written by its own node
 MACHINE = Declared("machine", OF_PEER, str, is_host_name)
-# Unix seconds of its clean stop; its own node writes it, and withdraws it when it runs again
+# The value is the Unix time of a clean stop. The node withdraws it when it runs again (see `cluster/absence.py`).
 GOODBYE = Declared("goodbye", OF_PEER, int, has_type(Whole))
 # the node that filed there last; that node withdraws it when its issues are turned off
 FILER = Declared("filer", OF_REPOSITORY, LastFiler)

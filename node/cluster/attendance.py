@@ -9,7 +9,13 @@ from contextlib import suppress
 import msgspec
 import trio
 
-from aggregator.cluster.absence import Absence, LastHeard, find_absences, find_last_heard
+from aggregator.cluster.absence import (
+    Absence,
+    LastHeard,
+    find_absences,
+    find_last_heard,
+    withdraw_outdated_goodbyes,
+)
 from aggregator.cluster.replica import Replica
 from aggregator.counts.history import DAY
 from aggregator.state import kinds
@@ -88,6 +94,8 @@ class Attendance:
                 if self._state.shared.read(kinds.GOODBYE, self._replica.peer):
                     await self._state.decide(*kinds.GOODBYE.change(self._replica.peer, value=None))
                 if current != saved:
+                    if withdrawals := withdraw_outdated_goodbyes(self._replica, elapsed):
+                        await self._state.merge([], withdrawals)
                     self._network.set_absent(self._find_gone())
                     await self._save()
                     saved = current

@@ -7,6 +7,7 @@ import trio
 from structlog.testing import capture_logs
 
 from aggregator.cluster.messages import Presence
+from aggregator.state import Decision, kinds
 from node.clock import SystemClock
 from node.cluster import attendance
 from tests.integration.meshes import Founders, node
@@ -46,3 +47,13 @@ async def test_last_node_warns_at_once_unless_the_holder_of_its_errors_has_stopp
         with capture_logs() as log, trio.fail_after(PATIENCE):
             await alice.mesh.handover.finish(math.inf)
     assert any("could not check" in each["event"] for each in log) != has_said_goodbye
+
+
+async def test_node_withdraws_the_goodbye_of_a_machine_that_died_just_after_its_restart(tmp_path):
+    """The decision outlasts a restart of this node, and reaches the nodes that did not hear that machine."""
+    async with node(Founders(), tmp_path / "alice") as alice:
+        await alice.state.merge([], [Decision("goodbye", "bob", 100, 1, "bob")])
+        last = Presence(incarnation="b", at=105.0, version="1")
+        alice.mesh.replica.peers.receive("bob", last, SystemClock().elapsed() - 60)
+        await alice.nursery.start(alice.mesh.attendance.run)
+        await until(lambda: alice.state.shared.read(kinds.GOODBYE, "bob") is None)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.cluster.absence import Absence, LastHeard, find_absences
+from aggregator.cluster.absence import Absence, LastHeard, find_absences, withdraw_outdated_goodbyes
 from aggregator.cluster.messages import Presence, decode
 from aggregator.cluster.outbox import Outbox
 from aggregator.cluster.presence import Peers, period
@@ -91,3 +91,27 @@ def test_absent_machine_is_expected_for_a_day_unless_it_said_goodbye():
 
 def test_equal_host_names_are_counted():
     assert count_machines(["vm", "gpu1", "vm"]) == ["vm (2 machines)", "gpu1"]
+
+
+@pytest.mark.parametrize(
+    ("after", "fields", "state"),
+    [
+        pytest.param(2.0, {}, "away", id="it ran again"),
+        pytest.param(-3.0, {}, "left", id="its last presence was lost"),
+        pytest.param(0.9, {}, "left", id="it sent a presence while it stopped"),
+        pytest.param(2.0, {"leaving": True}, "left", id="it stopped slowly"),
+        pytest.param(57.0, {"ahead": 60}, "left", id="its clock was set back before it stopped"),
+    ],
+)
+@pytest.mark.parametrize("skew", [-3_600, 3_600])
+def test_goodbye_counts_only_if_the_machine_has_not_run_since(after, fields, state, skew):
+    bob = member("bob")
+    alice, stopped = replica("alice", bob), int(bob.joined) + DAY
+    alice.state.put_decision(Decision("goodbye", bob.peer, stopped, 1, bob.peer))
+    own_withdrawal = alice.state.decide("goodbye", bob.peer, None, bob.peer)
+    alice.peers.receive(
+        bob.peer, Presence(incarnation="b", at=stopped + after, version="1", **fields), 0.0
+    )
+    assert withdraw_outdated_goodbyes(alice, 1.0) == []
+    assert find_absences(alice, {}, stopped + skew, 60.0, True)[bob.peer].state == state
+    assert withdraw_outdated_goodbyes(alice, 60.0) == ([own_withdrawal] if state == "away" else [])

@@ -5,10 +5,10 @@ import hashlib
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from node.config.load import ConfigError, Loaded, build, convert
-from node.config.schema import SETTINGS, Config, value_of
+from node.config.schema import SETTINGS, Config, Setting, value_of
 from node.config.values import to_toml
 
 if TYPE_CHECKING:
@@ -58,16 +58,28 @@ def require_shared(key: str) -> None:
 
 
 def check_values(found: Iterable["FleetValue"]) -> dict[str, Any]:
-    """By key. Settings that are not shared and values that this version refuses are ignored."""
+    """By key. Settings that are not shared, and values or list items that this version refuses, are ignored."""
     values: dict[str, Any] = {}
     for key, entry, value, *_ in found:
         if key not in SHARED:
             continue
         setting = SETTINGS[key]
         with suppress(ConfigError):
-            checked = convert(setting, {entry: value} if entry else value)
+            checked = convert(setting, {entry: value} if entry else _drop_refused_items(setting, value))
             values[key] = {**values.get(key, setting.default), **checked} if entry else checked
     return values
+
+
+def _drop_refused_items(setting: Setting, value: object) -> object:
+    """A later release may accept more items in a list, such as a new event. The other items must still apply."""
+    if not isinstance(setting.default, tuple) or not isinstance(value, list):
+        return value
+    accepted: list[object] = []
+    for item in cast("list[object]", value):
+        with suppress(ConfigError):
+            convert(setting, [item])
+            accepted.append(item)
+    return accepted
 
 
 def is_own(local: Loaded, key: str) -> bool:

@@ -3,6 +3,7 @@
 import random
 import tomllib
 from pathlib import Path
+from typing import get_args
 
 import pytest
 
@@ -16,6 +17,7 @@ from node.config.edit import set_values
 from node.config.fleet import SHARED, summarise, with_values
 from node.config.given import note_given
 from node.config.live import LiveSettings, needs_restart
+from node.config.schema import EventKind
 
 NOW = 1_800_000_000
 
@@ -72,6 +74,38 @@ def test_entries_that_are_not_on_the_list_or_not_valid_are_ignored(tmp_path):
         change(shared, key, value)
     shared.put_decision(shared.decide("setting", "filing.labels", "no map", "bob"))
     assert follow(tmp_path, shared).config == Config()
+
+
+def test_item_that_this_version_refuses_does_not_discard_the_rest_of_a_shared_list(tmp_path):
+    known = dict.fromkeys(
+        (key for key in SHARED if isinstance(SETTINGS[key].default, tuple)), "acme/shop"
+    )
+    known["notify.events"] = "filed"
+    shared = SharedState()
+    for key, item in known.items():
+        change(shared, key, [{"later": "form"}, item, "later\nword"])
+    assert follow(tmp_path, shared).fleet == {key: (item,) for key, item in known.items()}
+
+
+@pytest.mark.parametrize(("events", "expected"), [(["later", "filed"], ("filed",)), (["later"], ())])
+def test_unknown_event_of_the_fleet_turns_no_other_event_on(tmp_path, events, expected):
+    shared = SharedState()
+    change(shared, "notify.events", events)
+    assert follow(tmp_path, shared).config.notify.events == expected
+
+
+def test_unknown_entry_of_a_shared_table_does_not_discard_the_other_entries(tmp_path):
+    shared = SharedState()
+    change(shared, "bundle.thresholds", {"later": 1, "high": 2})
+    assert follow(tmp_path, shared).config.bundle.thresholds == {"high": 2}
+
+
+def test_no_event_is_added_while_release_4f0f8478_can_share_a_fleet():
+    """That release discards a shared `notify.events` that names an unknown event, and then sends every event."""
+    released = "first regression filed failure breaker human pull spike offline workflow"
+    assert set(get_args(EventKind)) == set(released.split()), (
+        "give an existing event a new reason instead"
+    )
 
 
 def test_running_node_can_change_every_shared_setting():

@@ -21,13 +21,16 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help bench bench-fleet demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat compatibility-servers fuzz check surface reference format style types pytest setup upgrade clean simulate package venv install uninstall show-install
+.PHONY: help bench bench-fleet demo demo-full web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat compatibility-servers fuzz check surface reference format style types pytest setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
 
-demo: $(STAMP) ## show with three local nodes that each bug gets exactly one issue (about two minutes)
+demo: $(STAMP) ## crash a program on three local nodes, and show its one issue (half a minute); options: DEMO_ARGS=--help
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
+
+demo-full: $(STAMP) ## show many bugs, killed nodes, a failed CI run and two fixes (about two minutes)
+	@$(BIN)/python -m tests.demo --full $(DEMO_ARGS)
 
 unit: TEST_WORKERS = 2
 unit: $(STAMP) ## run only the unit tests

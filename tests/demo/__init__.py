@@ -1,6 +1,8 @@
-"""The demo: a fleet on one machine that files to the GitHub stand-in of `tests/github`. `make demo` runs it.
+"""The demo: a fleet on one machine that files to the GitHub stand-in of `tests/github`.
 
-story        the steps of the demo, one function each
+`make demo` runs the short story, and `make demo-full` the full one.
+
+story        the steps of both stories, one function each
   stage      the directory and the processes of the demo
     hub      the GitHub stand-in and its switches
     actor    one node of the demo
@@ -10,4 +12,6 @@ story        the steps of the demo, one function each
   planted    secrets that must not turn up anywhere
 verdict      compares the result with what really happened; pure
 play         runs the story and collects the result
+  progress   prints each step, issue and draft when it appears
+summary      the text at the end
 """

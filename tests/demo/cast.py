@@ -28,9 +28,10 @@ class Bug(NamedTuple):
         return happened >= THRESHOLD.get(self.severity, OTHERWISE)
 
 
+CHECKOUT = Bug("checkout", "PaymentError", "high", "with its cause")  # Both demos show its issue.
 BUGS = (
     Bug("search", "MemoryError", "critical", "under watch()"),
-    Bug("checkout", "PaymentError", "high", "with its cause"),
+    CHECKOUT,
     Bug("thumbnails", "ModuleNotFoundError", "high", "missing module"),
     Bug("pricing", "AssertionError", "high", "assertion"),
     Bug("backup", "backup.sh failed", "high", "shell script"),
@@ -88,6 +89,11 @@ def _failure(name: str, node: str, n: int, secrets: Secrets) -> Program:
     if name == "backup":
         return Program(name, node, (*EXEC, "./backup.sh", "--password", secrets["BACKUP_PASSWORD"]))
     return python(name, node, f"{n}7")
+
+
+def checkouts() -> list[Program]:
+    """One bug that occurs once on each machine, so it reaches the threshold only in the sum of all nodes."""
+    return [python("checkout", node, f"{n}7") for n, node in enumerate(NODES, 1)]
 
 
 def storm() -> list[Program]:

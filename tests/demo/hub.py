@@ -68,6 +68,14 @@ class Hub:
             if "pull_request" not in each
         ]
 
+    def titles(self) -> dict[str, tuple[str, str]]:
+        """The kind and title of every issue and pull request in all repositories, by a name such as acme/shop#1."""
+        found: dict[str, tuple[str, str]] = {}
+        for repository in (each["full_name"] for each in self._ask("GET", "repositories")):
+            for each in self._ask("GET", f"issues?repository={repository}"):
+                found[f"{repository}#{each['number']}"] = (_kind_of(each), each["title"])
+        return found
+
     def pulls(self) -> list[dict[str, Any]]:
         """All pull requests, open and closed."""
         return self.read("pulls?state=all")
@@ -135,3 +143,9 @@ class Hub:
                 f"the GitHub stand-in fails at {method} {path}: {error}{self.process.last_words()}"
             ) from None
         return answer.json()
+
+
+def _kind_of(issue: Mapping[str, Any]) -> str:
+    if "pull_request" not in issue:
+        return "issue"
+    return "draft" if issue["draft"] else "pull request"

@@ -32,9 +32,6 @@ class Secrets:
         }
         self._values = dict(self._planted)
 
-    def __len__(self) -> int:
-        return len(self._values)
-
     def __getitem__(self, name: str) -> str:
         return self._values[name]
 

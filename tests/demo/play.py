@@ -9,24 +9,23 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 
 from node.api.client import Refused, Unreachable
 from tests.demo.actor import Actor
-from tests.demo.cast import BUGS, Bug
+from tests.demo.cast import CHECKOUT, Bug
 from tests.demo.hub import Issue
 from tests.demo.process import Broken
+from tests.demo.progress import report_progress
 from tests.demo.stage import Stage, open_stage
-from tests.demo.story import STORY
+from tests.demo.story import Story
 from tests.demo.verdict import BugRow, Facts, judge
 from tests.demo.watch import counted, filers, program_errors
 
 T = TypeVar("T")
 
-SHOWN = "checkout"  # the service whose issue is shown
 VERBS = ("status", "peers", "leader", "issues", "errors")  # commands for looking around
 TROUBLE = (Broken, Refused, Unreachable)
 
@@ -50,31 +49,33 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     asked_for: int  # requests for a new issue, including lost ones
     issue: Issue | None
     look: list[str]  # with `--keep`: commands for looking around; the last one stops the fleet
+    web: str  # With `--keep`, this command serves the web page until it is interrupted.
 
 
-def play(bugs: Sequence[Bug] = BUGS, keep: bool = False) -> Result:
-    """Run the demo. `bugs`: the expected bugs."""
+def play(story: Story, keep: bool = False) -> Result:
+    """Run a demo. With `keep`, the fleet continues to run afterwards."""
     try:
         with open_stage(keep) as stage:
             began = time.monotonic()
-            problems = run_steps(stage)
-            return collect(stage, bugs, problems, round(time.monotonic() - began, 1), keep)
+            problems = run_steps(stage, story)
+            return collect(stage, story.bugs, problems, round(time.monotonic() - began, 1), keep)
     except KeyboardInterrupt:
         print("demo: interrupted; all its processes and files are removed", file=sys.stderr)
         raise
 
 
-def run_steps(stage: Stage) -> list[str]:
+def run_steps(stage: Stage, story: Story) -> list[str]:
     """Print a line for each step on standard error. Returns what went wrong."""
-    for name, step in STORY:
-        began = time.monotonic()
-        try:
-            done, mark, problems = step(stage), "ok", list[str]()
-        except TROUBLE as error:
-            done, mark, problems = str(error).partition("\n")[0], "!!", [str(error)]
-        print(f"{time.monotonic() - began:5.1f} s  {mark}  {name}: {done}", file=sys.stderr, flush=True)
-        if problems:
-            return problems
+    with report_progress(stage) as progress:
+        for name, step in story.steps:
+            began = time.monotonic()
+            try:
+                done, mark, problems = step(stage), "ok", list[str]()
+            except TROUBLE as error:
+                done, mark, problems = str(error).partition("\n")[0], "!!", [str(error)]
+            progress.print_step(time.monotonic() - began, mark, f"{name}: {done}")
+            if problems:
+                return problems
     return []
 
 
@@ -91,7 +92,8 @@ def collect(
         lost=stage.lost,
     )
     rows, wrong = judge(bugs, facts)
-    number = next((row.issue for row in rows if row.service == SHOWN), 0)
+    number = next((row.issue for row in rows if row.service == CHECKOUT.name), 0)
+    look, web = _look(stage) if keep else ([], "")
     return Result(
         problems=problems + wrong,
         bugs=rows,
@@ -102,7 +104,8 @@ def collect(
         issues=len(facts.issues),
         asked_for=facts.asked_for,
         issue=next((issue for issue in facts.issues if issue.number == number), None),
-        look=_look(stage) if keep else [],
+        look=look,
+        web=web,
     )
 
 
@@ -118,8 +121,11 @@ def _ask(question: Callable[[], T], otherwise: T) -> T:
     return otherwise
 
 
-def _look(stage: Stage) -> list[str]:
-    command = Path(sys.executable).parent / "aggregator"
-    actor = next(iter(stage.actors.values()))
-    look = [f"{command} --config {shlex.quote(str(actor.config))} {verb}" for verb in VERBS]
-    return [*look, f"curl {stage.hub.control}/issues", shlex.join(("sh", str(stage.write_end())))]
+def _look(stage: Stage) -> tuple[list[str], str]:
+    """Return the values of `Result.look` and `Result.web`."""
+    end = shlex.join(("sh", str(stage.write_end())))
+    if not stage.actors:  # The demo failed before it created a node.
+        return [end], ""
+    aggregator = shlex.join(("sh", str(stage.write_shortcut())))
+    look = [f"{aggregator} {verb}" for verb in VERBS]
+    return [*look, f"curl {stage.hub.control}/issues", end], f"{aggregator} web"

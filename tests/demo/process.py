@@ -17,7 +17,8 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # These timeouts only end a demo that hangs. Beside the other tests, a step can take five times as long as alone.
 PATIENCE = 180.0  # seconds until the demo gives up waiting
 CHECKING = 600.0  # seconds that the demo waits for a fix, whose check installs packages twice
-LOOK_AGAIN = 0.02  # seconds between two checks
+LOOK_AGAIN = 0.05  # seconds between two checks, at first
+LONGEST_PAUSE = 0.5  # seconds between two checks, after a long wait
 LAST_LINES = 8  # of the output, shown with an error
 
 
@@ -160,9 +161,13 @@ class Processes:
 
 
 def wait_until(true: Callable[[], bool], what: str, seconds: float = PATIENCE) -> None:
-    """Wait until `true` returns True. Raises `Broken` with the text `what` after `seconds`."""
-    end = time.monotonic() + seconds
+    """Wait until `true` returns True. Raises `Broken` with the text `what` after `seconds`.
+
+    The pauses grow with the wait, because each check takes CPU time from the nodes that it waits for.
+    """
+    began = time.monotonic()
     while not true():
-        if time.monotonic() > end:
+        waited = time.monotonic() - began
+        if waited > seconds:
             raise Broken(f"waited {seconds:.0f} s, but this did not happen: {what}")
-        time.sleep(LOOK_AGAIN)
+        time.sleep(min(max(LOOK_AGAIN, waited / 20), LONGEST_PAUSE))

@@ -5,9 +5,9 @@ continue to run, and a script in the directory cleans up later.
 """
 
 import os
+import shlex
 import shutil
 import sys
-import tempfile
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from importlib.metadata import version
@@ -22,6 +22,7 @@ from tests.demo.hub import Hub
 from tests.demo.planted import Secrets
 from tests.demo.process import Broken, Process, Processes, handle_signals
 from tests.fleet.package_index import package_index
+from tests.short_paths import make_short_directory
 
 INDEX = {
     "Flask": ("3.1.0", "flask"),
@@ -30,8 +31,6 @@ INDEX = {
 }
 PACKAGES = Path(node.__file__).resolve().parents[1]
 SHOP = Path(__file__).parent / "shop"
-SHORT = 60  # longest directory, in characters, in which the path of a Unix socket still fits
-SHORTEST = "/tmp"  # the demo creates a directory in it, not a file with a known name
 AT_ONCE = 6  # programs that run at the same time
 WELL_ENOUGH = frozenset({0, 1, 3})  # exit statuses of the shop's programs
 
@@ -140,7 +139,19 @@ class Stage:
         """Write the script that stops the fleet later and removes the directory."""
         script = self.directory / "end"
         kills = "\n".join(f"kill -s KILL -- -{group}" for group in self._processes.running())
-        script.write_text(f"#!/bin/sh\n{kills}\nrm -rf '{self.directory}'\n")
+        script.write_text(f"#!/bin/sh\n{kills}\nrm -rf {shlex.quote(str(self.directory))}\n")
+        script.chmod(0o700)
+        return script
+
+    def write_shortcut(self) -> Path:
+        """Write a script that runs `aggregator` for the first node, so that the commands for the user stay short."""
+        script = self.directory / "aggregator"
+        command = (
+            str(Path(sys.executable).parent / "aggregator"),
+            "--config",
+            str(self.actor(NODES[0]).config),
+        )
+        script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         script.chmod(0o700)
         return script
 
@@ -168,8 +179,7 @@ def open_stage(keep: bool = False) -> Generator[Stage]:
     """Open a stage in a new directory. `keep`: leave the processes running, unless the demo is interrupted."""
     with handle_signals() as interrupts:
         processes, left = Processes(interrupts), False
-        near = tempfile.gettempdir() if len(tempfile.gettempdir()) < SHORT else SHORTEST
-        directory = Path(tempfile.mkdtemp(prefix="aggregator-demo-", dir=near))
+        directory = make_short_directory("aggregator-demo-")
         try:
             with ExitStack() as held:
                 yield Stage(directory, processes, held)

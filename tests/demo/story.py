@@ -1,21 +1,30 @@
-"""The steps of the demo, in order. Each step is a function that returns its result in a few words."""
+"""The steps of both demos. Each step is a function that returns its result in a few words.
+
+`SHORT` and `FULL` at the end list the steps in order. Each line of the short demo must fit into 80 columns.
+"""
 
 import base64
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 import trio
 
 from aggregator.text import plural
 from node import sandbox
 from tests.demo import cast, ci, planted, watch
-from tests.demo.cast import NODES
+from tests.demo.cast import BUGS, CHECKOUT, NODES, Bug
 from tests.demo.process import CHECKING, Broken, wait_until
 from tests.demo.stage import SHOP, Stage
 
 HANG = 40.0  # seconds that a broken request hangs; long enough to kill its sender
 REQUIREMENTS = "Flask==3.1.0\n"
 QUIET_TICKS = 2  # bundles after the last issue; a duplicate would appear in them
+
+
+class Story(NamedTuple):
+    steps: Sequence[tuple[str, Callable[[Stage], str]]]  # Each step has a title and a function.
+    bugs: Sequence[Bug]  # The verdict expects exactly these bugs at the end.
 
 
 def start_github(stage: Stage) -> str:
@@ -30,9 +39,7 @@ def create_fleet(stage: Stage) -> str:
     status = stage.actor(first).node.status()
     if not status.github_token.present or status.enabled:
         raise Broken("a new node should find the token, but should not file yet")
-    return (
-        f"{first} (process {stage.actor(first).pid}) has found a GitHub token, but creates no issues yet"
-    )
+    return f"{first} (process {stage.actor(first).pid}) creates no issues yet"
 
 
 def add_machines(stage: Stage) -> str:
@@ -44,7 +51,31 @@ def add_machines(stage: Stage) -> str:
     stage.command(others, "join", given=invitation)
     stage.start(*others)
     watch.wait_linked(stage)
-    return f"{' and '.join(others)} joined with one invitation; all nodes are linked"
+    return f"{' and '.join(others)} joined; all nodes are linked"
+
+
+def allow_issues(stage: Stage) -> str:
+    """Every node may create issues, and the nodes elect the one that does."""
+    stage.command(NODES, "enable", "--github-repo", stage.hub.repository)
+    stage.order = watch.wait_elected(stage)
+    return f"{stage.order[0]} creates them; if it fails, {', then '.join(stage.order[1:])}"
+
+
+def crash_checkout(stage: Stage) -> str:
+    stage.run(cast.checkouts())
+    return f"checkout.py crashed once on each of {len(NODES)} machines"
+
+
+def share_counts(stage: Stage) -> str:
+    watch.wait_counted(stage)
+    return ", ".join(f"{actor.name} counts {watch.counted(actor)}" for actor in stage.running)
+
+
+def file_checkout(stage: Stage) -> str:
+    """The demo starts a run at once, as `aggregator bundle` does, instead of waiting for the next one."""
+    stage.actor(stage.order[0]).node.bundle(dry_run=False)
+    watch.wait_filed(stage, CHECKOUT.name)
+    return watch.filed_by(stage, CHECKOUT.name)
 
 
 def crash_programs(stage: Stage) -> str:
@@ -225,13 +256,25 @@ def search_secrets(stage: Stage) -> str:
         looked += 1
     if found:
         raise Broken("; ".join(found))
-    return f"none of {len(stage.secrets)} secrets is in {looked} files or in the requests to GitHub"
+    return f"none in {looked} files, and none at GitHub"
 
 
-STORY: tuple[tuple[str, Callable[[Stage], str]], ...] = (
+_START = (
     ("Start a GitHub stand-in", start_github),
     ("Create a fleet", create_fleet),
     ("Add two machines", add_machines),
+)
+_SHORT_STEPS = (
+    *_START,
+    ("Allow issues", allow_issues),
+    ("Crash a program", crash_checkout),
+    ("Share the counts", share_counts),
+    ("Create the issue", file_checkout),
+    ("Look for duplicates", repeat_bundles),
+    ("Search for leaked secrets", search_secrets),
+)
+_FULL_STEPS = (
+    *_START,
     ("Crash programs", crash_programs),
     ("Report an error storm", report_storm),
     ("Compare the counts", compare_counts),
@@ -253,3 +296,5 @@ STORY: tuple[tuple[str, Callable[[Stage], str]], ...] = (
     ("Run a flaky test", ci.fail_by_chance),
     ("Search for leaked secrets", search_secrets),
 )
+SHORT = Story(_SHORT_STEPS, [CHECKOUT])
+FULL = Story(_FULL_STEPS, BUGS)

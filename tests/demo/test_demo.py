@@ -1,23 +1,24 @@
-"""Runs the demo and checks its result. It must report problems, and leave no process or file behind.
+"""Runs both demos and checks their results. They must report problems, and leave no process or file behind.
 
-A second demo expects wrong results on purpose. It is slow, so only `make slow` runs it.
+The tests of the full demo share one run. Only `make slow` starts a further run that expects wrong results.
 """
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
-import tempfile
-from collections.abc import Generator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import httpx
 import pytest
 
 from tests.demo.cast import NODES
-from tests.demo.story import STORY
+from tests.demo.process import wait_until
+from tests.demo.progress import WIDTH
+from tests.demo.story import FULL, SHORT
 from tests.needs import needs_sandbox
 
 pytestmark = pytest.mark.long
@@ -27,12 +28,13 @@ PATIENCE = 1800  # seconds until the test ends a demo that hangs; each step also
 DEMO = (sys.executable, "-m", "tests.demo")
 EXPECTS_WRONG = """\
 import sys
-from tests.demo import play
 from tests.demo.__main__ import show
 from tests.demo.cast import BUGS
-play.STORY = play.STORY[: [name for name, _ in play.STORY].index("Create the issues") + 1]
+from tests.demo.play import play
+from tests.demo.story import FULL, Story
+steps = FULL.steps[: [name for name, _ in FULL.steps].index("Create the issues") + 1]
 wrong = [bug._replace(severity="low") if bug.name == "checkout" else bug for bug in BUGS if bug.name != "disk"]
-sys.exit(show(play.play(wrong), as_json=True))
+sys.exit(show(play(Story(steps, wrong)), as_json=True))
 """
 
 
@@ -43,11 +45,11 @@ class Demo(NamedTuple):
     left: list[str]  # files and processes that were left behind
 
 
-@contextmanager
-def directory() -> Generator[Path]:
-    """A directory with a short path, because the demo creates Unix sockets in it."""
-    with tempfile.TemporaryDirectory(prefix="demo-", dir="/tmp") as path:
-        yield Path(path)
+def make_tmpdir(parent: Path) -> Path:
+    """Create a directory whose path is too long for a Unix socket. The demo must work with it as TMPDIR."""
+    place = parent / ("long" * 25)
+    place.mkdir()
+    return place
 
 
 def start(place: Path, *command: str) -> subprocess.Popen[str]:
@@ -62,13 +64,21 @@ def start(place: Path, *command: str) -> subprocess.Popen[str]:
     )
 
 
-def left_in(place: Path) -> list[str]:
-    """Files in `place`, and processes whose environment contains a path in it."""
-    files = [str(path) for path in place.iterdir()]
+def directory_of(stderr: str) -> Path:
+    """The demo names its directory in its first line."""
+    named = re.match(r"Everything runs on this machine, in (/.+)\n", stderr)
+    assert named, stderr
+    return Path(named[1])
+
+
+def left_in(place: Path, stderr: str) -> list[str]:
+    """Files in `place`, the demo's directory, and processes whose environment contains a path in either."""
+    directory = directory_of(stderr)
+    files = [str(path) for path in (*place.iterdir(), directory) if os.path.lexists(path)]
     processes = [
         path.parent.name
         for path in Path("/proc").glob("[0-9]*/environ")
-        if f"{place}/".encode() in read(path)
+        if any(f"{each}/".encode() in read(path) for each in (place, directory))
     ]
     return files + processes
 
@@ -80,20 +90,72 @@ def read(path: Path) -> bytes:
         return b""
 
 
-def finished(process: subprocess.Popen[str], place: Path) -> Demo:
+def communicate(process: subprocess.Popen[str]) -> tuple[str, str]:
     try:
-        out, stderr = process.communicate(timeout=PATIENCE)
+        return process.communicate(timeout=PATIENCE)
     except subprocess.TimeoutExpired:
         process.send_signal(signal.SIGINT)  # the demo then cleans up
         _, stderr = process.communicate()
         pytest.fail(f"the demo did not end within {PATIENCE} s:\n{stderr}")
-    return Demo(process.returncode, json.loads(out or "{}"), stderr, left_in(place))
+
+
+def finished(process: subprocess.Popen[str], place: Path) -> Demo:
+    out, stderr = communicate(process)
+    return Demo(process.returncode, json.loads(out or "{}"), stderr, left_in(place, stderr))
+
+
+def steps_in(stderr: str) -> list[str]:
+    """The titles of the steps. All lines but the first one and those about new issues must be passed steps."""
+    lines = [line for line in stderr.splitlines()[1:] if not line.lstrip().startswith("+ ")]
+    return [line.split("  ok  ")[1].split(":")[0] for line in lines]
+
+
+def read_web_page(place: Path, command: str) -> str:
+    """Run the command for the web page on a free port, and return its first page."""
+    with start(place, "sh", "-c", f"exec {command} --listen 0") as web:
+        try:
+            assert web.stdout is not None
+            web.stdout.readline()
+            return httpx.get(
+                web.stdout.readline().strip(), follow_redirects=True, trust_env=False, timeout=PATIENCE
+            ).text
+        finally:
+            web.terminate()
 
 
 @pytest.fixture(scope="module")
-def demo() -> Generator[Demo]:
-    with directory() as place:
-        yield finished(start(place, *DEMO, "--json"), place)
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Demo:
+    place = make_tmpdir(tmp_path_factory.mktemp("demo"))
+    return finished(start(place, *DEMO, "--full", "--json"), place)
+
+
+@pytest.fixture
+def place(tmp_path: Path) -> Path:
+    return make_tmpdir(tmp_path)
+
+
+def test_short_demo_shows_one_issue_and_the_commands_for_its_fleet_work(place: Path) -> None:
+    process = start(place, *DEMO, "--keep")
+    out, stderr = communicate(process)
+    end = ("sh", str(directory_of(stderr) / "end"))
+    try:
+        assert process.returncode == 0, stderr + out
+        assert steps_in(stderr) == [name for name, _ in SHORT.steps]
+        assert "Issue #1: PaymentError" in out
+        assert "**3 times in 24 h**" in out
+        assert "(3 machines)" in " ".join(out.split())
+        assert max(map(len, (stderr + out).splitlines())) <= WIDTH
+        *questions, web, last = re.findall(r"^  (sh .+)", out, re.MULTILINE)
+        assert last == " ".join(end)
+        answers = [start(place, "sh", "-c", question) for question in questions]
+        assert "PaymentError" in "".join(communicate(each)[0] for each in answers)
+        assert [each.returncode for each in answers] == [0] * len(questions)
+        [address] = re.findall(r"^  curl (.+)", out, re.MULTILINE)
+        assert len(httpx.get(address, trust_env=False, timeout=PATIENCE).json()) == 1
+        assert "PaymentError" in read_web_page(place, web)
+    finally:
+        subprocess.run(end, check=False)
+    wait_until(lambda: not left_in(place, stderr), "the fleet and its files are gone")
 
 
 def test_every_bug_is_counted_exactly_and_has_one_issue_with_this_count(demo: Demo) -> None:
@@ -137,6 +199,7 @@ def test_next_node_files_after_the_filer_is_killed(demo: Demo) -> None:
 @needs_sandbox
 def test_missing_package_gets_a_pull_request_although_its_node_is_killed(demo: Demo) -> None:
     assert '"Add PyYAML to the dependencies" as ready for review' in demo.stderr
+    assert re.search(r"\+ draft acme/shop#\d+: Add PyYAML to the dependencies\n", demo.stderr)
 
 
 def test_broken_formatting_gets_an_issue_that_closes_on_green(demo: Demo) -> None:
@@ -145,17 +208,22 @@ def test_broken_formatting_gets_an_issue_that_closes_on_green(demo: Demo) -> Non
 
 
 def test_demo_prints_each_step_and_shows_one_issue(demo: Demo) -> None:
-    steps = [name for name, _ in STORY]
-    assert [line.split("  ok  ")[1].split(":")[0] for line in demo.stderr.splitlines()] == steps
+    assert steps_in(demo.stderr) == [name for name, _ in FULL.steps]
     _, title, _, body, _ = demo.played["issue"]
     assert title.startswith("PaymentError")
     assert "Stack trace" in body
 
 
+def test_demo_prints_each_issue_once_before_its_step_ends(demo: Demo) -> None:
+    printed = re.findall(r"\+ issue acme/shop#(\d+): ", demo.stderr)
+    assert sorted(map(int, printed)) == list(range(1, demo.played["issues"] + 1))
+    assert demo.stderr.index("+ issue acme/shop#1: ") < demo.stderr.index("Create the issues: ")
+    assert demo.stderr.index("+ issue acme/site#1: ") < demo.stderr.index("Break the formatting in CI: ")
+
+
 @pytest.mark.slow
-def test_demo_with_wrong_results_lists_the_problems_and_exits_with_1() -> None:
-    with directory() as place:
-        demo = finished(start(place, sys.executable, "-c", EXPECTS_WRONG), place)
+def test_demo_with_wrong_results_lists_the_problems_and_exits_with_1(place: Path) -> None:
+    demo = finished(start(place, sys.executable, "-c", EXPECTS_WRONG), place)
     assert demo.code == 1, demo.stderr
     problems = demo.played["problems"]
     assert "checkout: severity is high on carol, but should be low" in problems
@@ -178,13 +246,16 @@ def test_demo_leaves_no_files_or_processes(demo: Demo) -> None:
     ("number", "step"),
     [(signal.SIGINT, "creates no issues yet\n"), (signal.SIGTERM, "all nodes are linked\n")],
 )
-def test_interrupted_demo_leaves_no_files_or_processes(number: signal.Signals, step: str) -> None:
-    with directory() as place, start(place, *DEMO) as process:
+def test_interrupted_demo_leaves_no_files_or_processes(
+    place: Path, number: signal.Signals, step: str
+) -> None:
+    with start(place, *DEMO) as process:
         assert process.stderr is not None
+        first = process.stderr.readline()
         while not process.stderr.readline().endswith(step):
             assert process.poll() is None
         process.send_signal(number)
         _, stderr = process.communicate(timeout=PATIENCE)
         assert process.returncode == 130
         assert stderr.endswith("demo: interrupted; all its processes and files are removed\n")
-        assert left_in(place) == []
+        assert left_in(place, first) == []

@@ -26,7 +26,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
-from tests.upgrade.stored import BEFORE_0_3, BEFORE_0_4, FIRST_RELEASES
+from tests.upgrade.stored import BEFORE_0_3, BEFORE_0_4, BEFORE_0_9, FIRST_RELEASES
 
 
 def sign_group(record):
@@ -42,6 +42,7 @@ LATER_ERRORS = {
     **{f"caller {number}": error(30 + number) | REFUSED for number in range(5)},
 }
 ORDER = {"message": "order 7041 is stuck", "service": "lab"}
+QUIET = error(50, service="shop", release="0.1", count=2)  # Only its monthly counts remain.
 SESSION = bytes(range(16))
 SPOOL = """
 import os, sys
@@ -53,6 +54,30 @@ aggregator.install(service="worker", socket=spool + "/none.sock", spool=spool)
 os.chdir("/")
 aggregator.report("the queue is stuck", count=2)
 """
+
+
+def use_features_of_0_9(machine):
+    """Three months ago, the machine warned that it had lost its database. It then counted an error in two months."""
+
+    def has_warned():
+        return "warned" in {kind for kind, *_ in read_decisions(machine)}
+
+    machine.skew = -100 * 86_400
+    with machine:
+        pass
+    (machine.state / "state.db").unlink()
+    machine.cli("config", "set", "notify.command", "true")
+    with machine:
+        machine.wait(has_warned, "the warning")
+    machine.cli("config", "unset", "notify.command")
+    for months, days_ago in enumerate((100, 60), 1):
+        machine.skew = -days_ago * 86_400
+        with machine:
+            machine.report(QUIET, ERRORS["earlier"])
+        machine.skew += 3 * 86_400
+        with machine:
+            machine.wait(lambda rows=2 * months: len(read_months(machine)) == rows, "the monthly rows")
+    machine.skew = 0
 
 
 def count_in_the_past(machine):
@@ -167,6 +192,16 @@ def read_occurrences(machine):
     return machine.ask(f"errors/{sign_group(ORDER)}")["occurrences"]["rows"]
 
 
+def read_months(machine):
+    with closing(sqlite3.connect(machine.state / "state.db")) as db:
+        return db.execute("SELECT signature, service, month, count FROM months").fetchall()
+
+
+def read_lifetimes(machine):
+    names = (sign_group(QUIET), NAMES["earlier"])
+    return {name: machine.ask(f"errors/{name}")["lifetime"] for name in names}
+
+
 def read_lists(machine):
     return {path: machine.ask(path) for path in ("rules", "patterns", "jobs", "light/machines")}
 
@@ -212,6 +247,8 @@ def record(checkout, stack):
         Machine(home / name, hub, reserve(stack), files=name == "first", checkout=checkout)
         for name in ("first", "second", "third", "worker")
     )
+    if release not in BEFORE_0_9:
+        use_features_of_0_9(first)
     count_in_the_past(first)
     first.cli("init", "--name", "shop")
     with first:
@@ -237,10 +274,14 @@ def record(checkout, stack):
                 shown["lists"] = read_lists(first)
             if release not in BEFORE_0_4:
                 shown["occurrences"] = read_occurrences(first)
+            if release not in BEFORE_0_9:
+                shown["lifetimes"] = read_lifetimes(first)
     if release not in BEFORE_0_4:
         first.cli("backup", "backup")
     if release not in FIRST_RELEASES:
         shown["decisions"] = msgspec.to_builtins(read_decisions(first))
+    if release not in BEFORE_0_9:
+        shown["months"] = read_months(first)
     first.python("-c", SPOOL)
     text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
     (FIXTURES / f"{release}.json").write_text(text + "\n")

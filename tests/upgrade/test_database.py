@@ -14,15 +14,18 @@ from msgspec import json
 from msgspec.msgpack import decode
 
 from aggregator.counts.page import read_body
-from aggregator.state import Decision, is_valid_decision
+from aggregator.notify.troubles import Reminders, loss_alarm
+from aggregator.state import Decision, SharedState, is_valid_decision
 from node.cli.running.doctor import findings_text
+from node.identity import load
 from node.ops.doctor.machine import check_database
 from node.store import StoreError, database
 from node.store.count_tables import read_pages
 from node.store.database import open_writer
+from node.store.month_tables import read_months
 from node.store.store import read_entries
 from tests.fleet.harness import ROOT
-from tests.upgrade.stored import RELEASES, unpack
+from tests.upgrade.stored import RELEASES, SINCE_0_9, unpack
 
 KILLED = """
 import itertools, os, pathlib, sys
@@ -88,6 +91,7 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
         ("125679b", ()),
         ("0065cf7", ("rule", "pattern", "resolve", "erase", "job")),
         ("7725e72", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer")),
+        ("4f0f847", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer", "warned")),
     ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):
@@ -103,6 +107,31 @@ def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):
     assert {"setting", "outage", "closing", "ci-error", "pull", "goodbye", *kinds} < {
         each.kind for each in decisions
     }
+
+
+@pytest.mark.parametrize("release", SINCE_0_9)
+def test_monthly_counts_stay_and_match_the_marks_that_the_release_stored(release, tmp_path):
+    """Neighbours compare the marks. If today's marks differed, a mixed fleet would never agree on a month."""
+    before = unpack(release, tmp_path)["months"]
+    with closing(open_writer(tmp_path / "first/state/state.db")) as db:
+        rows = read_months(db, {signature for signature, *_ in before})
+        marks = [mark for (mark,) in db.execute("SELECT mark FROM months")]
+    assert len(before) == 6
+    assert sorted([*row.key, row.count] for row in rows) == sorted(before)
+    assert sorted(row.mark for row in rows) == sorted(marks)
+
+
+@pytest.mark.parametrize("release", SINCE_0_9)
+def test_warning_that_the_release_sent_is_not_repeated(release, tmp_path):
+    before = unpack(release, tmp_path)["decisions"]
+    (sent,) = (value for kind, _, value in before if kind == "warned")
+    state, shared = tmp_path / "first/state", SharedState()
+    alarms = [loss_alarm(load(state / "key").peer, "first", sent)]
+    assert Reminders(shared).take_due(alarms, 0, sent + 60) == alarms
+    with closing(open_writer(state / "state.db")) as db:
+        for entry in read_entries(db, "decision"):
+            shared.put_decision(decode(entry, type=Decision))
+    assert Reminders(shared).take_due(alarms, 0, sent + 60) == []
 
 
 def test_tallies_of_0_2_keep_their_cause_and_whether_the_program_ended(tmp_path):

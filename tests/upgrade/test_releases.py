@@ -14,7 +14,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, Machine
-from tests.upgrade.record import SESSION, read_lists, read_occurrences, sign_group
+from tests.upgrade.record import SESSION, read_lifetimes, read_lists, read_occurrences, sign_group
 from tests.upgrade.stored import RELEASES, unpack
 
 SAME = (
@@ -117,6 +117,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         if "occurrences" in before:
             check_part(before["occurrences"], read_occurrences(first))
             assert [row["kept_matching"] for row in first.ask("errors?text=7042")] == [1]
+        if "lifetimes" in before:
+            check_part(before["lifetimes"], read_lifetimes(first))
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(

@@ -230,11 +230,11 @@ def test_demo_with_wrong_results_lists_the_problems_and_exits_with_1(place: Path
     assert any(
         problem.startswith("no program reported this error, but it was counted: Error: disk")
         for problem in problems
-    )
+    ), demo.stderr
     assert any(
         problem.startswith("no program reported this error, but it has an issue: Error: disk")
         for problem in problems
-    )
+    ), demo.stderr
 
 
 def test_demo_leaves_no_files_or_processes(demo: Demo) -> None:

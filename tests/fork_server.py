@@ -1,7 +1,7 @@
 """Imports the node once, and forks a process for each request of `tests.forked`. It ends with its standard input.
 
-A request passes four descriptors: a connection, and the three standard streams. The connection brings the command as a
-line of JSON. It gets two lines back: the process id, and later the exit status.
+Its argument is the descriptor of a listening socket. A client passes its three standard streams, and sends the command
+as a line of JSON. It gets two lines back: the process id, and later the exit status.
 """
 
 import atexit
@@ -11,6 +11,7 @@ import json
 import os
 import pkgutil
 import runpy
+import select
 import signal
 import socket
 import sys
@@ -48,13 +49,13 @@ def preload():
 def serve():
     """Returns only in a new process, with its command."""
     signal.signal(signal.SIGCHLD, reap_children)
-    with socket.socket(fileno=os.dup(0)) as requests:
-        while descriptors := socket.recv_fds(requests, 1, 4)[1]:
+    with socket.socket(fileno=int(sys.argv[1])) as listener:
+        while sys.stdin not in select.select([sys.stdin, listener], [], [])[0]:
+            connection, _ = listener.accept()
             if not os.fork():
-                requests.close()
-                return supervise(*descriptors)
-            for each in descriptors:
-                os.close(each)
+                listener.close()
+                return supervise(connection)
+            connection.close()
     os._exit(0)
 
 
@@ -65,10 +66,11 @@ def reap_children(*_):
             pass
 
 
-def supervise(descriptor, *streams):
+def supervise(connection):
     """Only a parent learns an exit status, so each process has one that does nothing else."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-    with socket.socket(fileno=descriptor) as connection, connection.makefile() as lines:
+    streams = socket.recv_fds(connection, 1, 3)[1]
+    with connection, connection.makefile() as lines:
         command = json.loads(lines.readline())
         child = os.fork()
         for number, stream in enumerate(streams):
@@ -84,17 +86,23 @@ def supervise(descriptor, *streams):
             os._exit(0)
 
 
-def become(module, arguments, environment, directory):
+def become(command, environment, directory):
+    module, *arguments = command
     os.chdir(directory)
     os.environ.clear()
     os.environ.update(environment)
     sys.argv[1:] = arguments
+    for folder in environment.get("PYTHONPATH", "").split(os.pathsep):
+        if os.path.exists(customize := os.path.join(folder, "sitecustomize.py")):
+            runpy.run_path(customize)
     try:
         runpy.run_module(module, run_name="__main__", alter_sys=True)
     except SystemExit as end:
         if not isinstance(end.code, int | None):
-            raise
+            print(end.code, file=sys.stderr)
+            exit_quickly(1)
         exit_quickly(end.code or 0)
+    exit_quickly(0)
 
 
 def exit_quickly(status):

@@ -5,18 +5,22 @@ would differ: with a prefix such as `ip netns exec`, or with variables that Pyth
 outside `serving()`, so benchmarks measure ordinary processes.
 """
 
-import json
 import os
 import select
+import shlex
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import threading
 import time
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryFile
+
+from tests import fork_client
+from tests.short_paths import make_short_directory
 
 ROOT = Path(__file__).parents[1]
 ENVIRONMENT = {"PYTHONPATH": str(ROOT), "LC_ALL": "C.UTF-8"}
@@ -27,39 +31,56 @@ _servers = []
 
 @contextmanager
 def serving():
-    ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-    command = [sys.executable, "-m", "tests.fork_server"]
-    with (
-        subprocess.Popen(
-            command, stdin=theirs, stdout=subprocess.PIPE, env=ENVIRONMENT, cwd=ROOT
-        ) as server,
-        ours,
-    ):
-        theirs.close()
-        _servers.append(ours)
+    with open_server([sys.executable, "-m", "tests.fork_server"], env=ENVIRONMENT, cwd=ROOT) as address:
+        _servers.append(address)
         try:
             yield
         finally:
-            _servers.remove(ours)
-            server.kill()
+            _servers.remove(address)
+
+
+@contextmanager
+def open_server(command, *, env, cwd):
+    """Runs a program that calls `fork_server.serve`, and yields the path of its socket."""
+    with ExitStack() as stack:
+        directory = make_short_directory("forks-")
+        stack.callback(shutil.rmtree, directory)
+        address = str(directory / "server.sock")
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.bind(address)
+            listener.listen()
+            server = subprocess.Popen(
+                [*command, str(listener.fileno())],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                pass_fds=[listener.fileno()],
+                env=env,
+                cwd=cwd,
+            )
+        stack.enter_context(server)
+        stack.callback(server.kill)
+        yield address
+
+
+def shell_command(module):
+    """Returns the beginning of a line for a shell script that does the same as `python -m MODULE`."""
+    if _servers:
+        return shlex.join([sys.executable, "-IS", fork_client.__file__, _servers[-1], module])
+    return shlex.join([sys.executable, "-m", module])
 
 
 class Fork:
     """The part of `subprocess.Popen` that the tests use."""
 
-    def __init__(self, command, env, cwd, streams):
+    def __init__(self, server, command, env, cwd, streams):
         self.args, self.returncode = [str(each) for each in command], None
-        request = {
-            "module": self.args[2],
-            "arguments": self.args[3:],
-            "environment": {name: str(value) for name, value in env.items()},
-            "directory": str(cwd or Path.cwd()),
-        }
-        ours, theirs = socket.socketpair()
-        with ours, theirs:
-            socket.send_fds(_servers[-1], [b"."], [each.fileno() for each in (theirs, *streams)])
-            ours.sendall(json.dumps(request).encode() + b"\n")
-            self._answers = ours.makefile("rb", buffering=0)
+        self._answers = fork_client.request_fork(
+            server,
+            self.args[2:],
+            {name: str(value) for name, value in env.items()},
+            str(cwd or Path.cwd()),
+            [each.fileno() for each in streams],
+        )
         self.pid = int(self._answers.readline())
         self._lock = threading.Lock()
 
@@ -95,22 +116,26 @@ class Fork:
         return bool(poller.poll(0))
 
 
-def start(command, *, env, stdout, stderr, stdin=None, cwd=None):
-    """The streams are open files."""
+def start(command, *, env, stdout, stderr, stdin=None, cwd=None, server=None):
+    """The streams are open files. `server` is the result of `open_server`, and replaces the usual server."""
     at_start = {name: value for name, value in env.items() if name.startswith(READ_AT_START)}
+    if _servers and list(command[:2]) == [sys.executable, "-m"] and at_start == ENVIRONMENT:
+        server = server or _servers[-1]
     with open(os.devnull) as nothing:
         stdin = stdin or nothing
-        if _servers and list(command[:2]) == [sys.executable, "-m"] and at_start == ENVIRONMENT:
-            return Fork(command, env, cwd, (stdin, stdout, stderr))
+        if server:
+            return Fork(server, command, env, cwd, (stdin, stdout, stderr))
         return subprocess.Popen(command, env=env, cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr)
 
 
-def run(command, *, env, cwd=None, given="", timeout=300):
+def run(command, *, env, cwd=None, given="", timeout=300, server=None):
     """`given`: standard input, as text or bytes. The result has both outputs as text."""
     with TemporaryFile() as stdin, TemporaryFile() as stdout, TemporaryFile() as stderr:
         stdin.write(given.encode() if isinstance(given, str) else given)
         stdin.seek(0)
-        process = start(command, env=env, cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr)
+        process = start(
+            command, env=env, cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr, server=server
+        )
         try:
             status = process.wait(timeout)
         finally:

@@ -1,4 +1,4 @@
-"""Runs the commands of the README, and with `make slow` the commands of the reference. test_guide.py runs the guide."""
+"""Runs the commands of the README, and of the reference. test_guide.py runs the guide."""
 
 import re
 import tempfile
@@ -34,7 +34,7 @@ def fails(world: World, program: str) -> str:
 def worlds() -> Generator[tuple[World, World]]:
     """Two homes with short paths, because the path of a socket has a maximum length."""
     with tempfile.TemporaryDirectory() as directory, ExitStack() as reserved:
-        yield World(Path(directory) / "a", reserved), World(Path(directory) / "b", reserved)
+        yield tuple(World(Path(directory) / name, reserved, forking=False) for name in "ab")
 
 
 @pytest.mark.long
@@ -88,7 +88,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Generator[World]:
         yield made
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     "page", [each for each in PAGES if each not in (README, *GUIDE)], ids=lambda page: page.stem
 )

@@ -9,6 +9,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from node.config.load import standard_files
+from tests import forked
 from tests.docs.commands import ROOT, Command
 from tests.fleet.founding import reserve
 from tests.fleet.shop import eventually
@@ -27,16 +28,21 @@ SECONDS = 180.0
 
 
 class World:
-    """A separate machine, as far as the commands can tell. `reserved`: keeps its port."""
+    """A separate machine, as far as the commands can tell. `reserved` keeps its port.
 
-    def __init__(self, path: Path, reserved: ExitStack) -> None:
+    Its commands use the fork server. With `forking=False`, each one starts an interpreter, as it does for a user.
+    """
+
+    def __init__(self, path: Path, reserved: ExitStack, forking: bool = True) -> None:
         self.path, self.programs, self.runtime = path, path / "bin", path / "run"
         # Replacements in the commands. All nodes are on one machine here, and an invitation permits that only with an
         # option.
         self.names = {"aggregator invite": "aggregator invite --allow-loopback"}
         for each in (self.programs, self.runtime):
             each.mkdir(parents=True)
-        self._program("aggregator", f'#!/bin/sh\nexec "{sys.executable}" -m node.cli "$@"\n')
+        cli = forked.shell_command("node.cli") if forking else f'"{sys.executable}" -m node.cli'
+        self._program("aggregator", f'#!/bin/sh\nexec {cli} "$@"\n')
+        self._start = forked.start if forking else subprocess.Popen
         self._program("python3", f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
         self._program("nc", f"#!{sys.executable}\n{NETCAT}")
         self._program("backup.sh", "#!/bin/sh\necho no space left >&2\nexit 3\n", path)
@@ -81,7 +87,7 @@ class World:
     def node(self) -> Generator[None]:
         """Run `aggregator node` within the block."""
         with (self.path / "node.log").open("ab") as log:
-            process = subprocess.Popen(
+            process = self._start(
                 [sys.executable, "-m", "node.cli", "node"],
                 env=self.environment,
                 cwd=self.path,

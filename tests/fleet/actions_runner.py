@@ -7,19 +7,18 @@ Each job has its own folders, only the variables of the template, and a token wi
 import os
 import re
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
 from ruamel.yaml import YAML
 
 from aggregator.ci.template import make_template
+from tests import forked
 from tests.fleet.workflows import Workflows
 from tests.integration.programs import ROOT
 from tests.isolation import own_variables
 
 PROGRAMS = {
-    "aggregator": f'PYTHONPATH="{ROOT}" exec "{sys.executable}" -m aggregator "$@"',
     "sudo": "",
     "python": 'mkdir -p "$3/bin" && ln -s /bin/true "$3/bin/pip"',
 }
@@ -35,7 +34,8 @@ class ActionsRunner(Workflows):
         self.context = {"github.api_url": shop.hub.url, "github.repository": shop.name}
         self.folder, self.files, self.artifacts = folder, {}, {}
         self.event = self.output = ""
-        for name, script in PROGRAMS.items():
+        aggregator = f'PYTHONPATH="{ROOT}" exec {forked.shell_command("aggregator")} "$@"'
+        for name, script in (PROGRAMS | {"aggregator": aggregator}).items():
             (folder / name).write_text(f"#!/bin/sh\n{script}\n")
             (folder / name).chmod(0o755)
 

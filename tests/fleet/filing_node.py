@@ -34,6 +34,10 @@ SHORT: Mapping[str, Setting] = {
 BY_HAND: Mapping[str, Setting] = {"bundle.interval": NO_TICKS}  # bundles run when a test asks for one
 # For tests that wait until an abandoned claim is taken over. A node gives up an attempt after a third of this.
 QUICK_TAKEOVER: Mapping[str, Setting] = {"filing.takeover_age": "3s"}
+EAGER = (
+    "-m",
+    "tests.fleet.eager_node",
+)  # For tests that wait until the node notices a change on GitHub.
 IDLE = httpx.Limits(keepalive_expiry=2.0)  # seconds; shorter than the node keeps an idle connection
 
 
@@ -62,6 +66,7 @@ class FilingNode(DaemonProcess):
         changed: Mapping[str, Setting] | None = None,
         token: str = "",
         environment: Mapping[str, str] | None = None,
+        program: Sequence[str] = ("-m", "node"),
     ) -> None:
         here = {"github.api_url": shop.hub.url, "github.repository": shop.name}
         settings = {**SHORT, **here, **(changed or {})}
@@ -74,6 +79,7 @@ class FilingNode(DaemonProcess):
         super().__init__(
             directory, toml(settings), {"GITHUB_TOKEN": token or shop.hub.token, **programs}
         )
+        self.program = program
         transport = httpx.HTTPTransport(uds=str(directory / "control.sock"), limits=IDLE, verify=False)
         self._control = httpx.Client(transport=transport, base_url="http://node/v1/", timeout=PATIENCE)
 

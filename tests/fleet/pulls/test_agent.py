@@ -8,6 +8,7 @@ from aggregator.pulls.fixers.engine import engine_fix
 from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
 from node.pulls.agent.setup import agent_command, agent_variables
+from tests.fleet.filing_node import EAGER
 from tests.integration.projects import INDEX, check_fix
 from tests.integration.pulls.fixers.test_engine import (
     EXPLAIN,
@@ -35,7 +36,7 @@ def wait_for_drafts(shop, node, count):
     while len(pulls := shop.github.get("pulls").json()) < count:
         assert not [row for row in node.cli("pulls", "list") if row["state"] == "refused"]
         assert time.monotonic() < end
-        time.sleep(10)
+        time.sleep(2)
     return pulls[0]
 
 
@@ -50,6 +51,7 @@ def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
                 "pulls.environment": list(INDEX),
             },
             environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+            program=EAGER,
         )
         node.report({"type": "ZeroDivisionError", "message": "division by zero", "count": 3})
         first = wait_for_drafts(shop, node, 1)

@@ -1,4 +1,4 @@
-"""The real mini-swe-agent and LiteLLM, installed once and without a sandbox. The scripted model has Anthropic's API."""
+"""The real mini-swe-agent and LiteLLM, run outside the sandbox. The scripted model has Anthropic's API."""
 
 import json
 import os
@@ -6,9 +6,9 @@ import re
 import signal
 import socket
 import subprocess
-import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from types import SimpleNamespace
 from typing import NamedTuple
 
@@ -18,10 +18,13 @@ from node.config.schema import SETTINGS
 from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
 from node.pulls.agent.priced_models import PRICED
-from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
+from node.pulls.agent.setup import agent_command, agent_variables
 from node.pulls.agent.trial import read_results
+from node.sandbox.agent import VARIABLES
+from tests import forked
+from tests.needs import needs_sandbox
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, needs_sandbox]
 
 EXAMPLE = re.search(r'"(anthropic/.*)"', SETTINGS["pulls.model"].effect)[1]
 UNKNOWN = "anthropic/claude-sonnet-99"
@@ -60,23 +63,31 @@ def answer_as_anthropic(stop_reason, **usage):
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory):
+def installed(tmp_path_factory, agent_cache):
     folder = tmp_path_factory.mktemp("agent")
+    (folder / "toolbox").symlink_to(agent_cache / "toolbox")
     (folder / "python3").symlink_to("/bin/false")  # a project's Python that cannot run the agent
     variables = {
         "TMPDIR": str(folder),
-        "SANDBOX_PYTHON": sys.executable,
+        "SANDBOX_PYTHON": "/bin/false",  # The start must unpack the archive, and install nothing.
         "PATH": f"{folder}:{os.defpath}",
     }
-    subprocess.run(agent_toolbox({"HOME": str(folder)}).build, env=os.environ | variables, check=True)
-    variables["SANDBOX_PYTHON"] = "/bin/false"  # The start must unpack the archive, and install nothing.
     subprocess.run([*INSTALL, "pass"], env=os.environ | variables, check=True)
     return folder / "agent"
 
 
+@pytest.fixture(scope="module")
+def fork_server_of_agent(installed):
+    home = installed.parent
+    (home / "agent_program.py").write_text(PROGRAM)
+    command = [installed / "bin/python", "-I", Path(__file__).with_name("agent_server.py")]
+    with forked.open_server(command, env=VARIABLES | {"HOME": str(home)}, cwd=home) as address:
+        yield address
+
+
 @pytest.fixture
-def attempt(installed, tmp_path):
-    def run(*steps, models=((EXAMPLE, ""),), task="task", **fields):
+def attempt(installed, fork_server_of_agent, tmp_path):
+    def run(*steps, models=((EXAMPLE, ""),), task="task", forking=True, **fields):
         """A step is the model's words and its command. Each has 100,000 tokens of input, and 10,000 of output."""
         script, requests, ended = iter(steps), [], threading.Event()
 
@@ -133,10 +144,13 @@ def attempt(installed, tmp_path):
                 "HOME": str(tmp_path),
                 "PATH": f"/project/bin:{os.defpath}",
             }
-            command = [installed / "bin/python", "-I", "-c", PROGRAM, DOLLARS, task]
+            program = ("-m", "agent_program") if forking else ("-I", "-c", PROGRAM)
             try:
-                done = subprocess.run(
-                    command, env=variables, cwd=tmp_path, capture_output=True, text=True, check=False
+                done = forked.run(
+                    [installed / "bin/python", *program, DOLLARS, task],
+                    env=variables,
+                    cwd=tmp_path,
+                    server=fork_server_of_agent if forking else None,
                 )
             finally:
                 ended.set()
@@ -176,7 +190,9 @@ def test_doctor_knows_the_models_of_the_pinned_table_which_does_not_retire_the_e
 
 
 def test_example_has_a_price_and_its_commands_run_in_bash_with_the_path_of_the_project(attempt):
-    done = attempt(("", '[[ 1 ]] && cat <<<"it\'s ${PATH%%:*}" >$TMPDIR/explanation'), ("Done.", FINISH))
+    """This test starts a new interpreter, in which the program itself must prepare the import of LiteLLM."""
+    command = '[[ 1 ]] && cat <<<"it\'s ${PATH%%:*}" >$TMPDIR/explanation'
+    done = attempt(("", command), ("Done.", FINISH), forking=False)
     assert (done.gave_up, done.cents) == ("", "60")
     assert done.explanation == f"it's /project/bin\nModel: {EXAMPLE}, 2 steps, $0.60"
 

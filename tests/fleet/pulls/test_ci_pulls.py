@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.fleet.filing_node import BY_HAND
+from tests.fleet.filing_node import BY_HAND, EAGER
 from tests.fleet.shop import eventually
 from tests.fleet.workflows import Workflows, comments, job_log
 from tests.needs import needs_sandbox
@@ -58,7 +58,7 @@ def test_failure_on_a_release_branch_gets_a_draft_against_that_branch_after_a_co
         {"build.sh": "#!/bin/sh\n"}, branch=release
     )  # The default branch lacks this script.
     settings = {"ci.enabled": True, "ci.interval": "200ms", "ci.branches": ["release/*"]}
-    node = start({**BY_HAND, **settings, "pulls.repositories": shop.name})
+    node = start({**BY_HAND, **settings, "pulls.repositories": shop.name}, program=EAGER)
     shop.wait_request("GET", "actions/runs$", 2)
     ci.run("failure", branch=release, sha=commit, log=job_log("Error: spawn /app/build.sh EACCES"))
     eventually(shop.issues, "the issue", shown=node.story)

@@ -9,6 +9,7 @@ import trio
 
 from node.api.schemas.decisions import DecisionRequest
 from tests.fleet.conftest import Start
+from tests.fleet.filing_node import EAGER
 from tests.fleet.fleet import PATIENCE, TAKING_OVER, FleetNode, fleet, together, until
 from tests.fleet.founding import Founded
 from tests.fleet.package_index import package_index
@@ -73,7 +74,7 @@ def the_pull(shop: Shop, **wanted: object) -> dict[str, Any]:
 
 def test_missing_package_gets_a_draft_that_becomes_ready(shop: Shop, start: Start, index: str) -> None:
     shop.hub.steer("/commits", {"repository": shop.name, "files": FILES})
-    node = start(**settings(shop, index))
+    node = start(**settings(shop, index), program=EAGER)
     node.report(crash(count=3))
     pull = the_pull(shop, draft=True)
     (issue,) = [each for each in shop.open_issues() if "yaml" in each["title"]]
@@ -167,7 +168,7 @@ def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> No
     the_pull(shop, draft=True)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("held", ["git/refs", "pulls"])
 async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
     tmp_path: Path, founded: Founded, hub: Hub, held: str

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.fleet.filing_node import EAGER
 from tests.fleet.shop import eventually
 from tests.needs import needs_sandbox
 
@@ -22,7 +23,8 @@ def test_operator_approves_the_fix_of_a_labelled_issue(shop, start):
         changed={
             "pulls.repositories": [shop.name],
             "pulls.protected": ["*.sh"],
-        }
+        },
+        program=EAGER,
     )
 
     def wait_for(state):

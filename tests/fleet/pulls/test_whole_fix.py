@@ -5,6 +5,7 @@ import base64
 import httpx
 import pytest
 
+from tests.fleet.filing_node import EAGER
 from tests.fleet.shop import eventually
 from tests.integration.projects import INDEX
 from tests.integration.pulls.fixers.test_engine import (
@@ -31,7 +32,7 @@ SCRIPT = (
 )
 
 
-def test_fix_is_followed_from_its_draft_to_its_revert(shop, start):
+def test_fix_is_followed_from_its_draft_to_its_revert(shop, start, agent_cache):
     def steer(path, **fields):
         return shop.hub.steer(path, {"repository": shop.name, **fields})
 
@@ -54,6 +55,11 @@ def test_fix_is_followed_from_its_draft_to_its_revert(shop, start):
 
     steer("/commits", files=PROJECT)
     with serve_model(*SCRIPT) as (address, prompts):
+        variables = {
+            "OPENAI_API_KEY": KEY,
+            "OPENAI_BASE_URL": address,
+            "XDG_CACHE_HOME": str(agent_cache),
+        }
         node = start(
             changed={
                 "pulls.repositories": [shop.name],
@@ -61,7 +67,8 @@ def test_fix_is_followed_from_its_draft_to_its_revert(shop, start):
                 "pulls.check": ["python3", "-m", "unittest"],
                 "pulls.environment": list(INDEX),
             },
-            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+            environment=variables | INDEX,
+            program=EAGER,
         )
         node.report(ERROR | {"release": "1"})
         draft = wait(pull, "the draft")

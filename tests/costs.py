@@ -4,6 +4,7 @@
     python -m tests.costs costs.jsonl
 
 The CPU time includes the processes that a test starts. A fixture that several tests share is charged to the first one.
+Programs in the sandbox are missing from it, because the kernel discards their times when the sandbox is killed.
 """
 
 import json

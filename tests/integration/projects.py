@@ -32,6 +32,9 @@ INDEX = {
     )
     if name in os.environ
 }
+INDEX["PIP_COMPILE"] = (
+    "0"  # A check imports few of the modules that it installs, and compiling all takes seconds.
+)
 
 
 def record_crash(files: Files, *command: str) -> ErrorRecord:

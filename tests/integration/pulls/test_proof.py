@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.fix import script
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from tests.integration.npm_packages import serve_installed
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROJECT, PROVE, REPAIR
 from tests.integration.pulls.test_workplace import CASE, NOTE, UNITTEST, plan
@@ -112,8 +113,9 @@ async def test_runner_of_node_is_judged_by_its_output_and_its_old_files(reporter
 async def test_jest_and_vitest_show_the_error(packages, command, body):
     files = {"package.json": json.dumps({"devDependencies": packages}), "size.js": SHOP["size.js"]}
     test = append("a.test.js", 'const shop = require("./size.js");'), add_test(f"void {body}")
-    check = f"npm install --prefer-offline --no-audit && npx {command}"
-    assert await find_doubt(plan(check, GUARD, *test, record=NO_ITEMS), files) == EMPTY
+    with serve_installed(packages) as install:
+        fix = plan(f"{install} && npx {command}", GUARD, *test, record=NO_ITEMS)
+        assert await find_doubt(fix, files) == EMPTY
 
 
 async def test_test_that_ci_named_counts_with_an_unknown_runner():

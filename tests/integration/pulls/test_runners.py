@@ -1,12 +1,14 @@
 """The real pytest, Django, Jest and Vitest report each test, however the check starts them."""
 
 import json
+from contextlib import nullcontext
 
 import pytest
 
 from aggregator.pulls.checks.judge import why_wrong
 from aggregator.pulls.checks.suggest import suggest_check
 from aggregator.pulls.fix import Comparison, use_environment
+from tests.integration.npm_packages import INSTALL, serve_installed
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROVE, REPAIR
 from tests.integration.pulls.test_workplace import RED, plan
@@ -68,13 +70,15 @@ async def test_parallel_runner_of_django_is_compared_test_by_test():
     ],
 )
 async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
+    """The last case also installs its packages in the sandbox, as the check of a real project does."""
     files = {
         "package.json": json.dumps({"scripts": {"test": command}, "devDependencies": packages}),
         "a.test.js": "test('red', () => expect(1).toBe(2)); describe('cart', () => { it('lost', () => {}) })",
     }
     change = f"""{next(iter(packages))} --version; echo 'exports.rate = 1' >shop.js; sed -i 's/it(/it.skip(/' a.test.js
         echo 'const shop = require("./shop.js"); test("new", () => expect(shop.rate).toBe(1))' >b.test.js"""
-    checked = await check_fix(plan("npm install --prefer-offline --no-audit && npm test", change), files)
+    with nullcontext(INSTALL) if "vite" in packages else serve_installed(packages) as install:
+        checked = await check_fix(plan(f"{install} && npm test", change), files)
     assert why_wrong(checked) == ""
     assert [each.path for each in checked.changes] == ["a.test.js", "b.test.js", "shop.js"]
     assert checked.comparison == Comparison(

@@ -117,7 +117,8 @@ def test_text_has_the_parts_of_the_draft_in_paragraphs(tmp_path):
     explain = (
         "printf 'Title: Add rate 7\\nCause: `RATES` lacks *7*.\\nPartial: 8 fails.' >$TMPDIR/explanation"
     )
-    paragraphs = try_engine(tmp_path, REPAIR + explain).split("\n\n")
+    text = try_engine(tmp_path, REPAIR + explain, AGGREGATOR_PULLS_CHECK="python3,-m,unittest")
+    paragraphs = text.split("\n\n")
     assert paragraphs.pop(1).startswith("It needs approval, because it skips or removes")
     assert paragraphs[:3] == [
         "engine: Add rate 7",

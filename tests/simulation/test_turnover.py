@@ -43,8 +43,10 @@ def test_fleet_keeps_its_promises_while_machines_are_replaced(seed):
     play(replacement(seed))
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 8, 10])
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "seed", [1, pytest.param(8, marks=pytest.mark.slow), pytest.param(10, marks=pytest.mark.slow)]
+)
 def test_history_stays_exact_over_generations_of_machines(seed):
     plan = generations(seed)
     stage = make(plan)

@@ -164,11 +164,12 @@ def test_join_on_the_disk_of_another_machine_takes_a_new_identity(new):
     assert "another machine" not in worker.problems()
 
 
-@pytest.mark.slow
-def test_twenty_machines_in_turn_leave_their_crash_behind(new):
+@pytest.mark.long
+@pytest.mark.parametrize("machines", [4, pytest.param(20, marks=pytest.mark.slow)])
+def test_machines_in_turn_leave_their_crash_behind(new, machines):
     first = new("first").found()
-    invitation = first.invite("--uses", "20")
-    words = [f"{letter}ight" for letter in "abcdefghijklmnopqrst"]
+    invitation = first.invite("--uses", str(machines))
+    words = [f"{letter}ight" for letter in "abcdefghijklmnopqrst"[:machines]]
     for number, word in enumerate(words):
         worker = new(word).join(invitation)
         if number % 2:

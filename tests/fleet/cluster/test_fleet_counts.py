@@ -41,7 +41,7 @@ async def test_three_nodes_count_10_000_occurrences_exactly_and_file_this_count(
         assert some.creators() == {leader}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 async def test_third_occurrence_in_a_later_window_creates_the_issue(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -83,7 +83,7 @@ async def test_node_without_key_membership_or_valid_invitation_has_no_effect(
         assert {row.peer for row in rows if not row.reason} == {node.peer for node in some}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 async def test_join_refuses_an_expired_invitation_and_names_the_remedy(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -17,7 +17,7 @@ from tests.fleet.machines import Machine, wait_for
 from tests.releases import unpack_release
 from tests.sender import error
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 
 def decisions(machine):
@@ -186,7 +186,7 @@ def test_old_node_that_returns_with_former_members_and_old_pages_does_no_harm(tm
         wait_for(lambda: totals(late) == every)
 
 
-@pytest.mark.parametrize("release", ["125679bd", "78dc6cca"])
+@pytest.mark.parametrize("release", [pytest.param("125679bd", marks=pytest.mark.slow), "78dc6cca"])
 def test_old_node_blocks_light_invitations_and_gets_no_light_pages_when_it_returns(tmp_path, release):
     with ExitStack() as stack:
         full = one, two, old = [Machine(tmp_path / each, stack) for each in ("one", "two", "old")]
@@ -221,7 +221,7 @@ def test_old_node_blocks_light_invitations_and_gets_no_light_pages_when_it_retur
         wait_for(lambda: "too old" not in one.problems())
 
 
-@pytest.mark.parametrize("release", ["7725e727", "0fd6d517"])
+@pytest.mark.parametrize("release", ["7725e727", pytest.param("0fd6d517", marks=pytest.mark.slow)])
 def test_old_node_without_monthly_counts_shares_a_fleet_and_upgrades_whole(tmp_path, release):
     with ExitStack() as stack:
         machines = old, new = [Machine(tmp_path / each, stack) for each in ("old", "new")]
@@ -256,7 +256,7 @@ def test_old_node_without_monthly_counts_shares_a_fleet_and_upgrades_whole(tmp_p
         wait_for(lambda: select(old, months) == select(new, months) != [])
 
 
-@pytest.mark.parametrize("old_role", ["full", "light"])
+@pytest.mark.parametrize("old_role", [pytest.param("full", marks=pytest.mark.slow), "light"])
 def test_light_and_full_node_of_different_releases_count_exactly(tmp_path, old_role):
     with ExitStack() as stack:
         full, light = Machine(tmp_path / "full", stack), Machine(tmp_path / "light", stack)

@@ -48,8 +48,8 @@ def test_light_node_delivers_runs_at_once_after_a_crash_and_at_a_stop(tmp_path):
         assert results(full) == {"first": "ok", "second": "failed", "spooled": "ok", "last": "ok"}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("release", ["125679bd", "00ccfadf"])
+@pytest.mark.long
+@pytest.mark.parametrize("release", [pytest.param("125679bd", marks=pytest.mark.slow), "00ccfadf"])
 def test_old_node_counts_only_failures_and_has_the_runs_after_its_upgrade(tmp_path, release):
     with ExitStack() as stack:
         machine = Machine(tmp_path / "old", stack)
@@ -71,7 +71,7 @@ def test_old_node_counts_only_failures_and_has_the_runs_after_its_upgrade(tmp_pa
         assert sum(machine.counts().values()) == 2
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_light_node_keeps_a_run_until_its_full_node_is_upgraded(tmp_path):
     with ExitStack() as stack:
         full = Machine(tmp_path / "full", stack)

@@ -36,7 +36,7 @@ def send_share(path: Path, occurrences: int) -> None:
     sender.close()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_counts_10_000_occurrences_from_eight_parallel_processes_exactly(tmp_path: Path) -> None:
     context = multiprocessing.get_context("spawn")
     with DaemonProcess(tmp_path) as node:

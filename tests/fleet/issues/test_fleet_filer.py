@@ -138,7 +138,7 @@ async def test_next_filer_continues_after_a_kill_without_duplicates(
         assert {first} < some.creators()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 async def test_filer_that_was_stopped_beyond_the_takeover_age_creates_no_duplicate(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:
@@ -161,7 +161,7 @@ async def test_filer_that_was_stopped_beyond_the_takeover_age_creates_no_duplica
             await file_all(some, issues=round_)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 async def test_candidate_without_permission_to_write_refs_never_files(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:
@@ -184,7 +184,7 @@ async def test_candidate_without_permission_to_write_refs_never_files(
         assert await some.leader() != weak
 
 
-@pytest.mark.slow
+@pytest.mark.long
 async def test_stopped_node_is_shown_as_left_and_not_as_failed(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -14,7 +14,7 @@ SIDES = ("alice", "bob", "carol"), ("dave", "erin")
 BUGS = range(4)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 async def test_late_restored_and_emptied_nodes_get_the_counts_of_the_others(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -50,8 +50,8 @@ def file_what_may_be(node: LaterNode) -> int:
     return len(node.shop.issues())
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("due", [60, 500])
+@pytest.mark.long
+@pytest.mark.parametrize("due", [60, pytest.param(500, marks=pytest.mark.slow)])
 def test_due_errors_are_all_filed_within_the_caps_even_if_they_stopped_occurring(
     tmp_path: Path, due: int
 ) -> None:

@@ -17,7 +17,7 @@ def next_window() -> None:
     time.sleep(WINDOW - time.time() % WINDOW + 0.05)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_third_occurrence_in_a_later_window_creates_an_issue_at_the_next_bundle(
     shop: Shop, start: Start
 ) -> None:
@@ -50,7 +50,7 @@ def test_one_critical_occurrence_creates_an_issue_at_the_next_bundle(shop: Shop,
     assert node.error("Error2")["reason"] == "BELOW_THRESHOLD"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_bundles_run_automatically(shop: Shop, start: Start) -> None:
     node = start()
     node.report(*[error(1)] * 3)
@@ -82,7 +82,7 @@ def test_new_installation_sends_no_request_until_filing_is_enabled(shop: Shop, s
     assert count_in(issue) == 5
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_errors_that_became_due_while_filing_was_disabled_are_filed_later(
     shop: Shop, start: Start
 ) -> None:

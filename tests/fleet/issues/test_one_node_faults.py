@@ -133,7 +133,7 @@ def concerns_other_things(identifier: str) -> Story:
     return story
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_unrelated_faults_have_no_effect(hub: Hub, tmp_path: Path) -> None:
     others = ("PRM-02", "CPL-01", "TIM-01", "LOG-01", "HOK-01")
     assert tell(hub, tmp_path, {each: concerns_other_things(each) for each in others}) == []
@@ -164,7 +164,7 @@ def lose_everything(node: FilingNode) -> None:
     node.start()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_without_its_database_finds_its_issue_despite_a_stale_list(
     shop: Shop, start: Start
 ) -> None:
@@ -207,7 +207,7 @@ def made_twice(answer: str) -> Story:
     return story
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_stale_or_repeated_claims_cause_no_second_issue(hub: Hub, tmp_path: Path) -> None:
     stories = {
         "404": reads_refs_as_they_were(answer="404"),
@@ -218,7 +218,7 @@ def test_stale_or_repeated_claims_cause_no_second_issue(hub: Hub, tmp_path: Path
     assert tell(hub, tmp_path, stories, QUICK_TAKEOVER) == []
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_issue_that_a_proxy_created_twice_is_closed_as_duplicate(shop: Shop, start: Start) -> None:
     node = start()
     shop.fault("FLT-06", "POST", ISSUES)
@@ -246,7 +246,7 @@ def test_issue_that_a_proxy_created_twice_is_closed_as_duplicate(shop: Shop, sta
     assert len(shop.open_issues()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_files_to_a_renamed_repository(shop: Shop, start: Start) -> None:
     node = start()
     node.report(*[error(1)] * 3)
@@ -262,7 +262,7 @@ def test_node_files_to_a_renamed_repository(shop: Shop, start: Start) -> None:
     assert count_in(second) == 3
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_reopens_a_locked_issue(shop: Shop, start: Start) -> None:
     node = start({"filing.closing_grace": "1ms"})
     node.report(*[error(1)] * 3)
@@ -278,7 +278,7 @@ def token(shop: Shop, **fields: Any) -> str:
     return shop.hub.steer("/tokens", {"repository": shop.name, **fields})["token"]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_issue_without_its_labels_is_not_filed_again(shop: Shop, start: Start) -> None:
     rights = {"contents": "write", "issues": "read", "metadata": "read"}
     weak = token(shop, login="weak-bot", kind="fine-grained", permissions=rights, permission="push")
@@ -292,7 +292,7 @@ def test_issue_without_its_labels_is_not_filed_again(shop: Shop, start: Start) -
     assert len(shop.issues()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_issues_created_during_listing_hide_no_other(shop: Shop, start: Start) -> None:
     for number in range(101):
         shop.github.issue(title=f"Old {number}", labels=["error-aggregator"])
@@ -324,7 +324,7 @@ def test_due_errors_wait_for_a_new_token_after_the_old_one_is_revoked(shop: Shop
     assert_one(shop, node)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_waits_for_a_repository_that_is_deleted_moved_or_gets_a_new_token(
     shop: Shop, tmp_path: Path
 ) -> None:
@@ -362,7 +362,7 @@ def test_node_waits_for_a_repository_that_is_deleted_moved_or_gets_a_new_token(
         assert not any("Traceback" in line for line in node.log_lines())
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_waits_while_github_is_unreachable(hub: Hub, tmp_path: Path) -> None:
     with ExitStack() as reserved:
         port, value = reserve(reserved), f"ghp_{secrets.token_hex(18)}"
@@ -378,7 +378,7 @@ def test_node_waits_while_github_is_unreachable(hub: Hub, tmp_path: Path) -> Non
 # The following tests change the clock or the limits of the stand-in, which all its repositories share.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_content_limit_delays_issues_but_loses_none(tmp_path: Path) -> None:
     with started("--search-lag", "0") as hub, FilingNode(tmp_path, Shop(hub, hub.repository)) as node:
         shop = Shop(hub, hub.repository)
@@ -398,7 +398,7 @@ def test_content_limit_delays_issues_but_loses_none(tmp_path: Path) -> None:
         assert [count_in(each) for each in shop.issues()] == [3, 3]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_exhausted_search_limit_does_not_delay_issues(tmp_path: Path) -> None:
     with started() as hub, FilingNode(tmp_path, Shop(hub, hub.repository)) as node:
         hub.fault("RTE-04")

@@ -101,7 +101,7 @@ def bug(common: FilingNode) -> Bug:
 # No issue exists.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_new_issue_has_the_exact_count_and_our_labels(bug: Bug) -> None:
     number = bug.filed()
     issue = bug.issue(number)
@@ -114,7 +114,7 @@ def test_new_issue_has_the_exact_count_and_our_labels(bug: Bug) -> None:
 # Our issue is open.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_open_issue_is_updated_without_a_comment_when_its_count_gains_a_digit(bug: Bug) -> None:
     number = bug.filed()
     bug.occur(4)
@@ -129,7 +129,7 @@ def test_open_issue_is_updated_without_a_comment_when_its_count_gains_a_digit(bu
     assert len(bug.issues()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_open_issue_is_updated_at_most_once_per_interval(start: Start, shop: Shop) -> None:
     bug = Bug(start({"filing.update_interval": "1h"}), shop)
     number = bug.filed()
@@ -142,7 +142,7 @@ def test_open_issue_is_updated_at_most_once_per_interval(start: Start, shop: Sho
 # The issue was closed as completed, and the error occurred again.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_occurrence_before_the_issue_was_closed_is_no_regression(bug: Bug) -> None:
     number = bug.filed()
     bug.occur()
@@ -152,7 +152,7 @@ def test_occurrence_before_the_issue_was_closed_is_no_regression(bug: Bug) -> No
     assert not is_open(bug.issue(number))
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_occurrence_within_the_grace_period_after_closing_is_no_regression(
     start: Start, shop: Shop
 ) -> None:
@@ -204,7 +204,7 @@ def test_issue_that_a_writer_closed_as_not_planned_is_never_filed_again(bug: Bug
     assert len(bug.issues()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_issue_that_a_triager_closed_as_not_planned_stays_closed(bug: Bug) -> None:
     number = bug.filed()
     bug.close(number, login="trent", state_reason="not_planned")
@@ -227,7 +227,7 @@ def test_duplicate_of_an_open_issue_stays_closed_and_gets_no_new_one(bug: Bug) -
     assert len(bug.issues()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_duplicate_is_reopened_if_the_error_returns_after_the_other_issue_was_closed(bug: Bug) -> None:
     number = bug.filed()
     canonical = bug.shop.act("open", title="The shop is down", body="All of it")["number"]
@@ -241,7 +241,7 @@ def test_duplicate_is_reopened_if_the_error_returns_after_the_other_issue_was_cl
 # The issue was deleted or transferred.
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_deleted_issue_is_never_filed_again_until_an_operator_refiles_it(bug: Bug) -> None:
     number = bug.filed()
     bug.shop.act("delete", number)
@@ -257,7 +257,7 @@ def test_a_deleted_issue_is_never_filed_again_until_an_operator_refiles_it(bug: 
     assert bug.node.error(bug.name)["issue"]["number"] != number
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_follows_an_issue_that_was_transferred_to_another_of_its_repositories(
     start: Start, shop: Shop
 ) -> None:
@@ -275,7 +275,7 @@ def test_node_follows_an_issue_that_was_transferred_to_another_of_its_repositori
     assert len(other.open_issues()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_issue_that_was_transferred_elsewhere_is_left_alone(start: Start, shop: Shop) -> None:
     other = Shop(shop.hub, f"{shop.name}-2")
     shop.hub.steer("/repositories", {"full_name": other.name})

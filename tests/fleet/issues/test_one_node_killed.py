@@ -89,20 +89,20 @@ def test_node_killed_before_any_step_creates_one_issue(hub: Hub, tmp_path: Path)
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_killed_after_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
     assert (
         tell(hub, tmp_path, {step.name: killed_at(step, AFTER) for step in STEPS}, QUICK_TAKEOVER) == []
     )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_delayed_write_of_a_dead_node_causes_no_second_issue(hub: Hub, tmp_path: Path) -> None:
     stories = {step.name: killed_at(step, IN_FLIGHT) for step in WRITES}
     assert tell(hub, tmp_path, stories, {"filing.takeover_age": "6s"}) == []
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_killed_at_several_steps_in_turn_creates_one_issue(shop: Shop, start: Start) -> None:
     node = start(QUICK_TAKEOVER)
     stop_at(shop, COMMIT, AFTER, lambda: node.report(*[error(1)] * 3))

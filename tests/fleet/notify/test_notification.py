@@ -62,8 +62,7 @@ def test_node_notifies_of_news_and_repeats_nothing_after_a_kill(
     assert "TOKEN" not in environment.read_text()
 
 
-@pytest.mark.slow
-@pytest.mark.slow
+@pytest.mark.long
 async def test_only_one_of_three_nodes_notifies_of_each_event(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

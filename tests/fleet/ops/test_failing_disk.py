@@ -138,7 +138,7 @@ def test_programs_continue_while_the_disk_of_the_node_is_full(tmp_path: Path) ->
         assert (len(node.counts()), sum(node.counts().values())) == (50, 50)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_program_with_a_full_spool_keeps_records_in_memory_and_counts_dropped_ones(
     tmp_path: Path,
 ) -> None:
@@ -167,7 +167,7 @@ def test_program_with_a_full_spool_keeps_records_in_memory_and_counts_dropped_on
             )
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_node_does_not_start_on_a_full_disk_and_gives_the_reason(tmp_path: Path) -> None:
     nodes = {each: Node(tmp_path / each) for each in ("new", "old")}
     with nodes["old"] as old:
@@ -194,7 +194,7 @@ def test_node_does_not_start_on_a_full_disk_and_gives_the_reason(tmp_path: Path)
         assert sum(old.counts().values()) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_errors_that_become_due_on_a_full_disk_are_filed_once_later(shop: Shop, tmp_path: Path) -> None:
     with (
         disk_of(tmp_path / "state") as disk,

@@ -124,8 +124,15 @@ def test_workers_lead_to_a_pattern_and_count_under_it_until_it_is_split(make):
     assert (shown(one)[pattern], shown(one)[signature_of(100)]) == (50, 1)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("release", ["1705ea18", "125679bd", "3b153aac"])
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "release",
+    [
+        pytest.param("1705ea18", marks=pytest.mark.slow),
+        pytest.param("125679bd", marks=pytest.mark.slow),
+        "3b153aac",
+    ],
+)
 def test_errors_of_an_old_filer_join_the_pattern(make, shop, release):
     old, new = make("old", release), make("new")
     let_file(old, shop)
@@ -146,8 +153,11 @@ def test_errors_of_an_old_filer_join_the_pattern(make, shop, release):
     assert old.lines("refused a message") == unknown
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("of_full", "of_worker", "errors"), [("", "3b153aac", 1), ("3b153aac", "", 30)])
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("of_full", "of_worker", "errors"),
+    [("", "3b153aac", 1), pytest.param("3b153aac", "", 30, marks=pytest.mark.slow)],
+)
 def test_calls_work_with_a_release_without_patterns(make, of_full, of_worker, errors):
     full, worker = make("full", of_full).found(), make("worker", of_worker)
     worker.join(full.invite("--light")).start()

@@ -42,7 +42,7 @@ def test_issue_is_closed_without_a_run_and_a_new_release_brings_it_back(start, s
         assert history.count(text) == 1, history
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_order_waits_until_an_old_filer_is_upgraded(tmp_path, shop):
     with ExitStack() as stack:
         filer, other = (Machine(tmp_path / each, stack) for each in ("filer", "other"))

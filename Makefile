@@ -6,9 +6,11 @@ STAMP := $(VENV)/.installed
 FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
-# Each worker runs one file at a time. Tests often wait, so there are more workers than cores.
+# Tests often wait, so there are more workers than cores.
 TEST_WORKERS ?= 4
 TESTS = not slow and not long
+# Some tests run make themselves, and must not inherit the options of test-all.
+PYTEST = MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest
 PREFIX ?= /usr/local
 DESTDIR ?=
 DIR ?= $(HOME)/aggregator
@@ -34,7 +36,7 @@ demo-full: $(STAMP) ## show many bugs, killed nodes, a failed CI run and two fix
 
 unit: TEST_WORKERS = 2
 unit: $(STAMP) ## run only the unit tests
-	@$(BIN)/python -m pytest -n $(TEST_WORKERS) -m '$(TESTS)' tests/unit $(TEST_ARGS)
+	@$(PYTEST) -n $(TEST_WORKERS) -p tests.shares -m '$(TESTS)' tests/unit $(TEST_ARGS)
 
 web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of errors, until Ctrl-C
 	@$(BIN)/python -m tests.web
@@ -42,22 +44,25 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's pictures of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: pytest ## run the quick tests (about 3 minutes on two cores)
+test: $(STAMP) ## run the quick tests (about 90 seconds on two cores)
+	@sh tools/check_namespaces.sh
+	@$(PYTEST) -n $(TEST_WORKERS) -p tests.shares -m '$(TESTS)' $(TEST_ARGS)
 
-# Some tests run make themselves, and must not inherit the options of test-all.
+# Costly tests differ much in length, so here a worker takes the next file whenever it is free.
+pytest: TEST_WORKERS = 6
 pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
-	@MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
+	@$(PYTEST) -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
-test-all: style ## check style and types, and run the long tests too, as CI does (about 50 minutes on two cores)
-	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='not slow'
+test-all: style test ## check style and types, and run the long tests too, as CI does (about 30 minutes on two cores)
+	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='long and not slow'
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.faults --faults "$(FAULTS)" --rounds $(ROUNDS) --jobs $(JOBS) --seed $(SEED_START) --log "$(LOG)" $(FAULT_ARGS)
 
-slow: $(STAMP) ## run the slow tests: more kills, more errors, fixers with real packages (under an hour)
-	@$(BIN)/python -m pytest -m slow $(TEST_ARGS)
+slow: ## run the slow tests, as the nightly job does: more seeds and kills, fixers with real packages (under an hour)
+	@$(MAKE) --no-print-directory pytest TESTS=slow TEST_WORKERS=$(TEST_WORKERS)
 
 simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)
@@ -141,6 +146,8 @@ $(STAMP): pyproject.toml requirements.lock tools/requirements.py
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@# libp2p brings old type stubs that hide trio's own types from pyright.
 	@rm -rf $(VENV)/lib/python*/site-packages/trio-stubs
+	@# Pip compiles the dependencies, but not a project that it installs in editable mode.
+	@$(BIN)/python -m compileall -q -j 0 aggregator node
 	@touch $(STAMP)
 
 upgrade: ## update the lock files to the newest versions that pyproject.toml allows

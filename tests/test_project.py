@@ -32,3 +32,4 @@ def test_workflow_is_valid_and_runs_the_ci_script():
     python("-m", "check_jsonschema", "--builtin-schema", "vendor.github-workflows", workflow)
     assert "run: .ci/run" in workflow.read_text()
     assert "run: make test" in workflow.read_text()
+    assert "run: make slow" in workflow.read_text()

@@ -4,26 +4,53 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 jobs:
   test:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     # The tests run as root on Debian, and create namespaces and mounts. The init process reaps their orphans.
     container:
-      image: python:3.11-bookworm
+      image: python:3.11-trixie
       options: --privileged --init
+    steps:
+      # The tests of compatibility run earlier commits, so they need the whole history.
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --system safe.directory "$PWD"
+      - run: .ci/run
+
+  # This job runs the tests that the job `test` leaves out.
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: python:3.11-trixie
+      options: --privileged --init
+    env:
+      AGGREGATOR_TEST_NO_SKIP: "1"
     steps:
       - uses: actions/checkout@v5
         with:
+          fetch-depth: 0
           persist-credentials: false
-      - run: .ci/run
+      - run: git config --system safe.directory "$PWD"
+      - run: .ci/install --slow
+      - run: make slow
 
   # This job runs the quick tests as on a laptop: with the newest Python, without root and without a compiler.
   newest-python:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     env:

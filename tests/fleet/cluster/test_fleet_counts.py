@@ -11,22 +11,22 @@ from tests.fleet.founding import WINDOW, Founded
 from tests.integration.standin import Hub
 from tests.sender import error
 
-ERRORS = 20
-OCCURRENCES = 10_000
-
 
 def counts_in_issues(some: Fleet) -> list[int]:
     statuses = [read_status(issue["body"]) for issue in some.issues()]
     return sorted(status.count for status in statuses if status)
 
 
-async def test_three_nodes_count_10_000_occurrences_exactly_and_file_this_count(
-    tmp_path: Path, founded: Founded, hub: Hub
+@pytest.mark.parametrize(
+    ("errors", "occurrences"), [(2, 100), pytest.param(20, 10_000, marks=pytest.mark.long)]
+)
+async def test_three_nodes_count_exactly_and_file_this_count(
+    tmp_path: Path, founded: Founded, hub: Hub, errors: int, occurrences: int
 ) -> None:
     names = ("alice", "bob", "carol")
-    expected = {name(n): OCCURRENCES // ERRORS for n in range(ERRORS)}
+    expected = {name(n): occurrences // errors for n in range(errors)}
     shares = {
-        each: [error(n % ERRORS) for n in range(i, OCCURRENCES, 3)] for i, each in enumerate(names)
+        each: [error(n % errors) for n in range(i, occurrences, 3)] for i, each in enumerate(names)
     }
     async with fleet(
         founded, hub, tmp_path, *names, settings=SETTINGS + "issues_per_hour = 40\n"
@@ -37,7 +37,7 @@ async def test_three_nodes_count_10_000_occurrences_exactly_and_file_this_count(
 
         leader = await some.leader()
         await some.bundle()
-        assert counts_in_issues(some) == [OCCURRENCES // ERRORS] * ERRORS
+        assert counts_in_issues(some) == [occurrences // errors] * errors
         assert some.creators() == {leader}
 
 

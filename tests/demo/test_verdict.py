@@ -135,6 +135,7 @@ WRONG: dict[str, tuple[Callable[[Facts], Facts], str]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", WRONG)
 def test_verdict_describes_each_kind_of_wrong_result(name: str) -> None:
     change, expected = WRONG[name]

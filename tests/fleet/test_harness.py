@@ -41,6 +41,7 @@ def test_fleet_member_listens_on_its_network_port_before_it_counts_as_started(tm
     assert str(machine.socket) in ingest
 
 
+@pytest.mark.long
 @given(st.floats(1.6e9, 4e9))
 def test_interval_without_ticks_has_none_for_half_a_day(now: float) -> None:
     interval = int(interval_without_ticks(now).removesuffix("ms")) / 1000

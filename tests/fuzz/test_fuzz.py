@@ -60,6 +60,7 @@ def feed(name: str, examples: int) -> None:
     run()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", TARGETS)
 def test_target_accepts_its_seeds(name: str) -> None:
     for seed in TARGETS[name].seeds:
@@ -78,6 +79,7 @@ def test_laws_hold_for_many_more_inputs(name: str) -> None:
     feed(name, LONG)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "path"), [(name, path) for name in TARGETS for path in kept(name)])
 def test_inputs_that_once_broke_a_target_are_handled_now(name: str, path: Path) -> None:
     TARGETS[name].run(path.read_bytes())

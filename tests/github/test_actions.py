@@ -25,6 +25,7 @@ def plant(hub: Hub, **fields: Any) -> dict[str, Any]:
     )
 
 
+@pytest.mark.long
 def test_act_01_status_filters_on_the_conclusion(hub: Hub):
     failed, good = plant(hub)["id"], plant(hub, conclusion="success")["id"]
     timed_out = plant(hub, conclusion="timed_out")["id"]
@@ -36,6 +37,7 @@ def test_act_01_status_filters_on_the_conclusion(hub: Hub):
     assert found["total_count"] == len(listed)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("created", "wanted"),
     [

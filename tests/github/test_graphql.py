@@ -32,6 +32,7 @@ def update_refs(hub: Hub, *updates: dict[str, Any]) -> dict[str, Any]:
     return hub.graphql(query, {"input": given})
 
 
+@pytest.mark.long
 def test_gql_01_the_right_expected_head_commits(hub: Hub):
     head = hub.branch("gql-01")
     done = commit_on(hub, "gql-01", head)
@@ -51,6 +52,7 @@ def test_gql_02_a_stale_expected_head_changes_nothing(hub: Hub):
     assert hub.head("gql-02") == head
 
 
+@pytest.mark.long
 def test_gql_03_of_eight_committers_exactly_one_wins(hub: Hub):
     head = hub.branch("gql-03")
     answers = at_once(
@@ -60,6 +62,7 @@ def test_gql_03_of_eight_committers_exactly_one_wins(hub: Hub):
     assert {answer["errors"][0]["type"] for answer in answers if "errors" in answer} == {"STALE_DATA"}
 
 
+@pytest.mark.long
 def test_gql_04_update_refs_compares_by_value(hub: Hub):
     head, name = hub.branch("gql-04"), "refs/heads/gql-04"
     sideways = hub.commit(None, "sideways")
@@ -120,6 +123,7 @@ def test_gql_07_the_coding_agent_leads_the_suggested_actors(hub: Hub):
     hub.steer(f"/repositories/{hub.repository}", {"copilot": True}, "PATCH")
 
 
+@pytest.mark.long
 def test_a_query_reads_repository_issue_and_pull_request(hub: Hub):
     issue = hub.issue(title="seen by GraphQL", labels=["gql"])
     pull = hub.pull("gql-read", body=f"Closes #{issue['number']}")

@@ -122,6 +122,7 @@ def test_http_13_addresses_point_at_the_host_that_was_asked(hub: Hub):
     assert enterprise["url"].startswith(f"{hub.url}/api/v3/repos/")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("method", "path", "body"),
     [

@@ -68,6 +68,7 @@ def test_iss_07_unknown_labels_are_created_grey(hub: Hub):
     assert hub.get("labels/brand-new").json()["color"] == "ededed"
 
 
+@pytest.mark.long
 def test_iss_08_the_list_shows_open_ones_newest_first_30_a_page(hub: Hub):
     made = [hub.issue()["number"] for _ in range(31)]
     hub.patch(f"issues/{made[-1]}", {"state": "closed"})
@@ -77,6 +78,7 @@ def test_iss_08_the_list_shows_open_ones_newest_first_30_a_page(hub: Hub):
     assert numbers(listed) == sorted(numbers(listed), reverse=True)
 
 
+@pytest.mark.long
 def test_iss_09_the_list_holds_pull_requests_with_their_mark(hub: Hub):
     pull, issue = hub.pull("iss-09")["number"], hub.issue()["number"]
     listed = {each["number"]: each for each in hub.get("issues").json()}
@@ -118,6 +120,7 @@ def test_iss_12_links_are_absolute_and_keep_the_filter(hub: Hub):
     assert (past.status_code, past.json()) == (200, [])
 
 
+@pytest.mark.long
 def test_iss_13_a_page_has_at_most_100(hub: Hub):
     for _ in range(101 - len(hub.get("issues?state=all&per_page=100").json())):
         hub.issue()

@@ -31,6 +31,7 @@ async def test_it_runs_inside_a_trio_program_on_a_clock_of_its_own():
         await trio.open_tcp_stream("127.0.0.1", int(standin.url.rpartition(":")[2]))
 
 
+@pytest.mark.long
 async def test_two_of_them_run_side_by_side():
     async with serve() as one, serve() as other:
         assert one.url != other.url
@@ -42,6 +43,7 @@ async def test_two_of_them_run_side_by_side():
             assert foreign.status_code == 401
 
 
+@pytest.mark.long
 async def test_a_temporary_repository_is_gone_afterwards_and_a_named_one_stays(tmp_path: Path):
     async with serve() as standin:
         directory = standin.world.directory

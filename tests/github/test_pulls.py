@@ -49,6 +49,7 @@ def test_pr_04_unknown_branches_are_invalid_fields(hub: Hub):
         assert (error["field"], error["code"]) == (field, "invalid")
 
 
+@pytest.mark.long
 def test_pr_05_the_head_filter_needs_the_owner(hub: Hub):
     owner = hub.repository.split("/")[0]
     number = hub.pull("pr-05")["number"]
@@ -57,6 +58,7 @@ def test_pr_05_the_head_filter_needs_the_owner(hub: Hub):
     assert len(hub.get("pulls?state=all&head=pr-05").json()) > 1
 
 
+@pytest.mark.long
 def test_pr_06_rest_cannot_leave_draft(hub: Hub):
     number = hub.pull("pr-06", draft=True)["number"]
     ignored = hub.patch(f"pulls/{number}", {"draft": False})
@@ -64,6 +66,7 @@ def test_pr_06_rest_cannot_leave_draft(hub: Hub):
     assert hub.get(f"pulls/{number}").json()["draft"] is True
 
 
+@pytest.mark.long
 def test_pr_07_graphql_leaves_draft(hub: Hub):
     pull = hub.pull("pr-07", draft=True)
     query = """mutation($id: ID!) {
@@ -93,6 +96,7 @@ def test_pr_08_mergeable_is_null_first_and_a_boolean_later(hub: Hub):
     assert (dirty["mergeable"], dirty["mergeable_state"]) == (False, "dirty")
 
 
+@pytest.mark.long
 def test_pr_09_labels_comments_and_assignees_go_through_issues(hub: Hub):
     number = hub.pull("pr-09")["number"]
     assert hub.post(f"issues/{number}/labels", {"labels": ["bot"]}).status_code == 200
@@ -108,6 +112,7 @@ def test_pr_10_labels_and_people_in_the_body_are_ignored(hub: Hub):
     assert (pull["labels"], pull["assignees"], pull["requested_reviewers"]) == ([], [], [])
 
 
+@pytest.mark.long
 def test_pr_11_the_author_and_strangers_cannot_be_asked_for_review(hub: Hub):
     number = hub.pull("pr-11")["number"]
     hub.steer("/tokens", {"login": "mallory"})
@@ -122,6 +127,7 @@ def test_pr_11_the_author_and_strangers_cannot_be_asked_for_review(hub: Hub):
     ]
 
 
+@pytest.mark.long
 def test_pr_12_the_head_follows_its_branch(hub: Hub):
     pull = hub.pull("pr-12")
     child = hub.commit(pull["head"]["sha"], "more")
@@ -130,6 +136,7 @@ def test_pr_12_the_head_follows_its_branch(hub: Hub):
     assert (moved["head"]["sha"], moved["commits"]) == (child, 2)
 
 
+@pytest.mark.long
 def test_pr_13_deleting_the_branch_closes_for_good(hub: Hub):
     number = hub.pull("pr-13")["number"]
     assert hub.delete("git/refs/heads/pr-13").status_code == 204
@@ -139,6 +146,7 @@ def test_pr_13_deleting_the_branch_closes_for_good(hub: Hub):
     assert hub.patch(f"issues/{number}", {"state": "open"}).status_code == 422
 
 
+@pytest.mark.long
 def test_pr_14_a_closed_one_makes_room_for_another(hub: Hub):
     number = hub.pull("pr-14")["number"]
     assert hub.patch(f"pulls/{number}", {"state": "closed"}).json()["state"] == "closed"
@@ -146,6 +154,7 @@ def test_pr_14_a_closed_one_makes_room_for_another(hub: Hub):
     assert hub.patch(f"pulls/{number}", {"state": "open"}).status_code == 422
 
 
+@pytest.mark.long
 def test_pr_15_lists_lack_what_only_one_answer_works_out(hub: Hub):
     number = hub.pull("pr-15")["number"]
     listed = next(pull for pull in hub.get("pulls").json() if pull["number"] == number)
@@ -154,6 +163,7 @@ def test_pr_15_lists_lack_what_only_one_answer_works_out(hub: Hub):
     assert (single["commits"], single["additions"], single["changed_files"]) == (1, 1, 1)
 
 
+@pytest.mark.long
 def test_a_person_merges_and_the_named_issue_closes(hub: Hub):
     issue = hub.issue()["number"]
     number = hub.pull("merging", body=f"Fixes #{issue}", draft=True)["number"]
@@ -178,6 +188,7 @@ def test_chk_01_a_commit_without_reports_is_pending(hub: Hub):
     assert (refused.status_code, "GitHub App" in message(refused)) == (403, True)
 
 
+@pytest.mark.long
 def test_pygithub_opens_readies_and_closes_a_draft(hub: Hub):
     hub.branch("py-pull")
     repository = hub.pygithub()

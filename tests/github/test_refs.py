@@ -29,6 +29,7 @@ def test_ref_01_a_ref_is_created_once(hub: Hub):
     assert (again.status_code, again.json()["message"]) == (422, "Reference already exists")
 
 
+@pytest.mark.long
 def test_ref_02_of_twelve_creators_exactly_one_wins(hub: Hub):
     shas = [hub.commit(None, f"contender {place}") for place in range(12)]
     answers = at_once(
@@ -39,6 +40,7 @@ def test_ref_02_of_twelve_creators_exactly_one_wins(hub: Hub):
     assert hub.get("git/ref/error-aggregator/issue/s1-00").json()["object"]["sha"] == winner
 
 
+@pytest.mark.long
 def test_ref_03_without_force_only_descendants_are_taken(hub: Hub):
     first = hub.branch("ref-03")
     child, sibling = hub.commit(first, "child"), hub.commit(None, "sibling")
@@ -48,6 +50,7 @@ def test_ref_03_without_force_only_descendants_are_taken(hub: Hub):
     assert hub.head("ref-03") == child
 
 
+@pytest.mark.long
 def test_ref_04_of_twelve_updates_to_siblings_exactly_one_wins(hub: Hub):
     start = hub.branch("ref-04")
     shas = [hub.commit(start, f"sibling {place}") for place in range(12)]
@@ -60,6 +63,7 @@ def test_ref_05_an_update_to_the_present_value_is_200(hub: Hub):
     assert hub.patch("git/refs/heads/ref-05", {"sha": sha, "force": False}).status_code == 200
 
 
+@pytest.mark.long
 def test_ref_06_force_moves_anywhere(hub: Hub):
     first = hub.branch("ref-06")
     for target in (hub.commit(None, "sideways"), hub.head(), first):
@@ -123,6 +127,7 @@ def test_ref_11_unknown_shas_are_422(hub: Hub):
     assert hub.get("git/ref/heads/ref-11").status_code == 404
 
 
+@pytest.mark.long
 def test_ref_12_git_refuses_bad_names_in_other_words(hub: Hub):
     sha = hub.head()
     for name in (
@@ -144,6 +149,7 @@ def test_ref_12_git_refuses_bad_names_in_other_words(hub: Hub):
         assert "Reference already exists" not in message(answer)
 
 
+@pytest.mark.long
 def test_ref_12_a_name_and_a_folder_of_that_name_exclude_each_other(hub: Hub):
     hub.branch("ref-12")
     below = create(hub, "refs/heads/ref-12/below", hub.head())
@@ -160,6 +166,7 @@ def test_ref_13_slashes_may_be_percent_encoded(hub: Hub):
     assert [ref.ref for ref in repository.get_git_matching_refs("heads/ref/13")] == ["refs/heads/ref/13"]
 
 
+@pytest.mark.long
 def test_ref_14_a_write_is_read_back_at_once(hub: Hub):
     for place in range(5):
         sha = hub.commit(None, f"round {place}")
@@ -167,6 +174,7 @@ def test_ref_14_a_write_is_read_back_at_once(hub: Hub):
         assert hub.head(f"ref-14-{place}") == sha
 
 
+@pytest.mark.long
 def test_git_01_objects_have_real_git_shas(hub: Hub):
     for data, encoding in [("hällo\n", "utf-8"), (base64.b64encode(b"\0\1\2").decode(), "base64")]:
         raw = data.encode() if encoding == "utf-8" else base64.b64decode(data)
@@ -229,6 +237,7 @@ def test_git_05_a_commit_object_moves_nothing(hub: Hub):
     assert hub.get(f"git/commits/{sha}").json()["message"] == "nobody points here"
 
 
+@pytest.mark.long
 def test_contents_replace_only_what_the_sha_names(hub: Hub):
     text = base64.b64encode(b"one").decode()
     made = hub.put("contents/notes/a.txt", {"message": "add", "content": text})
@@ -242,6 +251,7 @@ def test_contents_replace_only_what_the_sha_names(hub: Hub):
     assert base64.b64decode(hub.get("contents/notes/a.txt").json()["content"]) == b"two"
 
 
+@pytest.mark.long
 def test_pygithub_creates_and_advances_a_claim(hub: Hub):
     repository = hub.pygithub()
     base = repository.get_git_ref("heads/main").object.sha

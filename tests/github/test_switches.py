@@ -60,6 +60,7 @@ def test_flt_02_a_request_is_lost_before_the_act(hub: Hub):
     assert hub.post("issues", {"title": "flt-02"}).status_code == 201
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [502, 503, 504])
 @pytest.mark.parametrize("when", ["before", "after"])
 def test_flt_03_server_errors_come_before_or_after_the_effect(hub: Hub, status: int, when: str):
@@ -78,6 +79,7 @@ def test_flt_04_the_list_lags_behind_the_number(hub: Hub):
     assert number in [issue["number"] for issue in hub.get("issues?state=all").json()]
 
 
+@pytest.mark.long
 def test_flt_05_ref_reads_lag_while_writes_compare_exactly(hub: Hub):
     first = hub.branch("flt-05")
     hub.steer("/clock", {"advance": 100})
@@ -97,6 +99,7 @@ def test_flt_05_ref_reads_lag_while_writes_compare_exactly(hub: Hub):
     assert hub.get("git/ref/fleet/flt-05").status_code == 200
 
 
+@pytest.mark.long
 def test_flt_06_a_request_is_delivered_twice(hub: Hub):
     hub.fault("FLT-06", method="POST", path="/issues$")
     assert hub.post("issues", {"title": "flt-06"}).status_code == 201
@@ -107,6 +110,7 @@ def test_flt_06_a_request_is_delivered_twice(hub: Hub):
     assert hub.get("git/ref/fleet/flt-06").status_code == 200
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [403, 429])
 def test_rte_01_the_primary_limit_does_nothing(hub: Hub, status: int):
     hub.fault("RTE-01", method="POST", status=status)
@@ -117,6 +121,7 @@ def test_rte_01_the_primary_limit_does_nothing(hub: Hub, status: int):
     assert f"rte-01 {status}" not in titles(hub)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [403, 429])
 @pytest.mark.parametrize("wait", [None, 7])
 def test_rte_02_the_secondary_limit_does_nothing(hub: Hub, status: int, wait: int | None):
@@ -171,6 +176,7 @@ def test_sta_01_disabled_issues_and_deleted_ones_are_410(hub: Hub):
     assert number not in [issue["number"] for issue in hub.get("issues?state=all&per_page=100").json()]
 
 
+@pytest.mark.long
 def test_sta_02_an_empty_repository_has_no_git(hub: Hub):
     hub.fault("STA-02")
     answer = hub.get("git/ref/heads/main")
@@ -376,6 +382,7 @@ def test_limits_refuse_only_when_strict(hub: Hub):
     assert statuses == [200, 200, 200, 403, 403]
 
 
+@pytest.mark.long
 def test_a_slow_answer_outlasts_the_clients_patience(hub: Hub):
     hub.fault("SLOW", method="POST", seconds=0.5)
     with pytest.raises(httpx.ReadTimeout):

@@ -22,6 +22,7 @@ def test_a_month_has_no_wrong_verdict(seed):
     assert sum(course.third_red < inf for course in judge.courses.values()) >= 11
 
 
+@pytest.mark.long
 def test_the_judge_notices_each_kind_of_wrong_verdict():
     plan, github = draw_plan(1), VirtualActions()
     Runner(plan, github).run_all()

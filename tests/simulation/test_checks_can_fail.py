@@ -198,6 +198,7 @@ def test_without_the_search_for_duplicates_a_duplicate_stays_open(
     assert "two open issues" in first_broken(under(2, frozen, killed))
 
 
+@pytest.mark.long
 def test_without_the_search_by_number_an_unlisted_issue_is_created_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -208,6 +209,7 @@ def test_without_the_search_by_number_an_unlisted_issue_is_created_again(
     )
 
 
+@pytest.mark.long
 def test_repeated_creation_after_a_lost_answer_creates_a_duplicate(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -24,6 +24,7 @@ def plan_with(*steps):
     return Plan(1, NAMES[:2], 20, (*starts, *steps), trouble=1000.0, workers=(WORKER,))
 
 
+@pytest.mark.long
 def test_errors_of_a_worker_outlive_it_and_the_disk_of_their_first_holder():
     plan = plan_with(
         *LONE_HOLDER,

@@ -17,6 +17,7 @@ def test_fleet_keeps_its_promises_during_outages(seed):
     play(outages(seed))
 
 
+@pytest.mark.long
 def test_both_sides_of_a_partition_share_one_issue_although_its_creator_dies():
     steps = [Step(0.0, "start", name) for name in NODES]
     steps += [

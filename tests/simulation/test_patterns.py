@@ -25,6 +25,7 @@ PLAN = Plan(
 )
 
 
+@pytest.mark.long
 def test_issues_from_both_sides_of_a_partition_become_one():
     stage = make(PLAN)
     perform(stage, PLAN)

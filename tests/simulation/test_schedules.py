@@ -128,6 +128,7 @@ def test_fleet_without_github_counts_and_notifies_once():
     (fleet := Fleet(3, issues=False)).play(story)
 
 
+@pytest.mark.long
 def test_parts_of_a_split_fleet_agree_on_the_latest_end_and_keep_the_schedule():
     def story(first, second):
         fleet.wires.sides[second.name] = 1
@@ -159,6 +160,7 @@ def test_single_node_judges_two_minutes_after_it_is_back(pause):
     (fleet := Fleet(1)).play(story)
 
 
+@pytest.mark.long
 def test_muted_job_closes_its_issue_and_stays_quiet_until_the_mute_ends():
     def story(node):
         node.run_job()

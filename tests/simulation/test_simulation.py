@@ -196,6 +196,7 @@ def test_same_seed_gives_the_same_run_in_another_process() -> None:
     assert other.stdout.decode().strip() == play(SCENARIOS["fleet"](4)).fingerprint
 
 
+@pytest.mark.long
 def test_plan_that_breaks_a_promise_can_be_reduced(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node, "CountStore", AcknowledgesBeforeCommit)
 

@@ -55,6 +55,7 @@ def test_history_stays_exact_over_generations_of_machines(seed):
     assert all(node.known.history.days(name(1)) for node in stage.nodes.values())
 
 
+@pytest.mark.long
 def test_without_the_first_sync_a_newcomer_is_settled_without_a_mute(monkeypatch):
     monkeypatch.setattr(Election, "is_synced", lambda _: True)
     slow = Step(190.0, "weather", "", "slowest", 100.0, 10.0)
@@ -62,6 +63,7 @@ def test_without_the_first_sync_a_newcomer_is_settled_without_a_mute(monkeypatch
         play(plan_with(Step(100.0, "mute", "bob", amount=1), slow, Step(200.0, "replace", "alice")))
 
 
+@pytest.mark.long
 def test_without_the_handover_a_machine_takes_its_last_error_along(monkeypatch):
     monkeypatch.setattr(Handover, "finish", AsyncMock())
     plan = plan_with(
@@ -73,6 +75,7 @@ def test_without_the_handover_a_machine_takes_its_last_error_along(monkeypatch):
         play(plan)
 
 
+@pytest.mark.long
 def test_history_that_repeats_the_lookback_is_counted_twice(monkeypatch):
     plan = plan_with(Step(100.0, "report", "alice/0", "1", amount=1))
     stage = make(plan)

@@ -26,6 +26,7 @@ def test_moved_module_is_the_new_one():
             assert module.__spec__.name == parts[0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("code", "home"),
     [
@@ -47,6 +48,7 @@ def test_unknown_paths_and_names_fail_as_usual():
     assert not hasattr(import_module("node.api.schemas"), "Missing")
 
 
+@pytest.mark.long
 def test_library_loads_no_finder():
     library = (
         "aggregator.__main__, aggregator.client.api, aggregator.client.job, aggregator.client.follow"

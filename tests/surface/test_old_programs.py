@@ -1,6 +1,7 @@
 """Scripts that were written for the command line and the control socket of f80939c."""
 
 import httpx
+import pytest
 
 from node.upgrade.commands import RETIRED, explain_retired
 from tests.integration.run_cli import Home
@@ -30,6 +31,7 @@ async def test_answers_have_the_old_fields(tmp_path):
         assert "makes the key itself" in refused.json()["error"]
 
 
+@pytest.mark.long
 async def test_old_command_lines_run(tmp_path):
     home = Home(tmp_path)
     assert (await home.run("init", "--window", "5m", "--json")).json["window"] == 300

@@ -60,6 +60,7 @@ def test_misspelled_old_key_is_refused(tmp_path, text):
         load(cli_with(tmp_path, text).config_path, {})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["bundle.services.shop.eu", "bundle.services.shop.eu.threshold"])
 def test_both_keys_set_and_get_the_threshold_in_any_file(tmp_path, key):
     for before in ("", INIT.read_text(), '[bundle.services."shop.eu"]\nthreshold = 2\n'):

@@ -55,6 +55,7 @@ def turn_green(project):
         project.file()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", STORIES)
 @pytest.mark.parametrize("release", RELEASES)
 def test_old_issue_closes_when_the_next_run_is_green(name, release):

@@ -80,6 +80,7 @@ def layout(path):
         }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES)
 def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
     assert layout(stored(release, tmp_path)) == layout(tmp_path / "new.db")
@@ -209,6 +210,7 @@ def test_a_new_database_has_no_strict_table(tmp_path):
     assert "STRICT" not in "".join(dump(tmp_path / "state.db"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES)
 def test_strict_tables_become_plain_ones_for_an_old_sqlite(release, tmp_path, monkeypatch):
     usual, plain = stored(release, tmp_path / "usual"), stored(release, tmp_path / "plain")

@@ -46,6 +46,7 @@ def test_the_status_line_replaces_the_old_table_and_nothing_else(end, tmp_path):
         assert replace_status(body, "new line") == f"{head}new line{tail}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_new_machine_joins_an_upgraded_fleet(release, tmp_path):
     now = unpack(release, tmp_path)["now"]
@@ -75,6 +76,7 @@ def test_a_machine_keeps_its_default_port_unless_the_settings_name_one(release, 
         assert listen == (f"/ip4/0.0.0.0/tcp/{expected}",)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_address_book_opens(release, tmp_path):
     unpack(release, tmp_path)

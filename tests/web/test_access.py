@@ -80,6 +80,7 @@ def test_secret_moves_from_the_address_into_a_cookie(printed, operator):
         assert printed["address"].partition("=")[2] not in page.text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("token", ["", "0" * 32, "ü"])
 def test_nothing_can_be_read_without_the_secret(operator, token):
     with visitor(f"{operator.base_url}/?token={token}") as stranger:
@@ -133,6 +134,7 @@ def test_forms_change_exactly_the_errors_that_they_name(node, operator):
     assert "no repository" in operator.post("/decide", data=form_of(operator, "file", 8)).text
 
 
+@pytest.mark.long
 def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
     assert operator.get("/").text.count('<li class="row">') == 50
     for path, status, text in (
@@ -151,6 +153,7 @@ def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
         assert (answer.status_code, text in answer.text) == (status, True), path
 
 
+@pytest.mark.long
 def test_pasted_text_reaches_the_node_up_to_its_limit(node, operator):
     FleetNode.report_now(node, [{"type": "ShopError", "message": "voucher 48213 was used twice"}])
     text = "ShopError: voucher 977 was used twice\n".ljust(32_768, "語")
@@ -159,6 +162,7 @@ def test_pasted_text_reaches_the_node_up_to_its_limit(node, operator):
     assert "at most 32,768 characters" in operator.get("/", params={"text": "a" * 32_769}).text
 
 
+@pytest.mark.long
 def test_long_sample_is_short_until_the_reader_asks_for_all(node, operator):
     frames = [
         {
@@ -181,6 +185,7 @@ def test_long_sample_is_short_until_the_reader_asks_for_all(node, operator):
     assert (whole.count('class="frame"'), whole.count(">line ")) == (200, 100)
 
 
+@pytest.mark.long
 def test_fix_for_the_issue_of_a_person_is_approved_by_its_number():
     pull = PullRow(
         "a/b", "issue-7", "Slow cart", "waiting", 0, "", "agent", "", 1, "", ("cart.py",), "", True

@@ -107,6 +107,7 @@ def test_pattern_without_occurrences_has_a_name_and_gets_values_later(node):
     assert (detail.pattern.values, detail.errors[0].state) == (["zoe"], "muted")
 
 
+@pytest.mark.long
 def test_split_names_the_learned_pattern_that_still_applies(node):
     node.report("mail", "mail bounced for user {}", NAMES[:12])
     (learned,) = node.rows("mail")
@@ -115,6 +116,7 @@ def test_split_names_the_learned_pattern_that_still_applies(node):
     assert f"aggregator split {learned.signature[:11]}" in node.say("split", wider)
 
 
+@pytest.mark.long
 def test_wrong_usage_names_the_fix(node):
     assert "in quotes" in node.say("merge", "--like", "no", "seat", "README.md", code=2)
     assert "--like" in node.say("merge", "no seat for *", code=2)

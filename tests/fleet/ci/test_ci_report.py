@@ -48,6 +48,7 @@ def ci(shop):
     structlog.configure(**before)
 
 
+@pytest.mark.long
 def test_run_is_analyzed_without_a_node(ci):
     cli = Cli(Path(os.devnull), environment=ci.variables)
     found = analyze(cli, run_id=ci.red()["id"]).value
@@ -56,6 +57,7 @@ def test_run_is_analyzed_without_a_node(ci):
         analyze(cli, run_id=ci.green()["id"])
 
 
+@pytest.mark.long
 def test_address_of_a_run_names_its_repository_and_attempt(ci, shop):
     cli = Cli(Path(os.devnull), environment=ci.variables | {"GITHUB_REPOSITORY": "acme/other"})
     red = ci.red()
@@ -118,6 +120,7 @@ def test_reports_at_once_create_one_issue(ci, shop):
     assert reasons.count("CREATED") == len(shop.issues()) == 1
 
 
+@pytest.mark.long
 def test_late_report_of_a_red_run_leaves_no_open_issue(ci, shop):
     red, _ = ci.red(), ci.green()
     assert ci.report(red) == ["CI_GREEN"]

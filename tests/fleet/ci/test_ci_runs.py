@@ -61,6 +61,7 @@ def test_tags_are_told_from_branches(ci, shop):
     assert [each.branch for each in jobs_of(filer.poll())] == ["v3", "v4.0.0", "spring"]
 
 
+@pytest.mark.long
 def test_token_that_cannot_read_refs_knows_tags_by_their_names(ci, shop):
     ci.run("failure", tag="v1.0.0")
     ci.run("failure", tag="nightly")
@@ -68,6 +69,7 @@ def test_token_that_cannot_read_refs_knows_tags_by_their_names(ci, shop):
     assert [each.branch for each in jobs_of(filer.first)] == ["v1.0.0"]
 
 
+@pytest.mark.long
 def test_busy_branch_costs_one_request(ci, shop):
     filer = Filer(shop)
     for _ in range(2):
@@ -78,6 +80,7 @@ def test_busy_branch_costs_one_request(ci, shop):
     assert len(shop.requests("GET", "/git/")) == 1
 
 
+@pytest.mark.long
 def test_error_of_tags_that_an_earlier_release_took_for_branches_ends(ci, shop, monkeypatch):
     with monkeypatch.context() as earlier:
         earlier.setattr("aggregator.ci.watching.tags.Tags._recall", lambda *_: False)
@@ -88,6 +91,7 @@ def test_error_of_tags_that_an_earlier_release_took_for_branches_ends(ci, shop, 
     assert Filer(shop, shared, branches=["v*"]).phases() == ["fixed"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", ["waiting", "queued"])
 def test_failed_jobs_of_a_waiting_run_count_once(ci, shop, status):
     run = ci.run(None, status=status, jobs=[job("a"), job("b", None), job("deploy", None)])
@@ -104,6 +108,7 @@ def test_failed_jobs_of_a_waiting_run_count_once(ci, shop, status):
     assert (filer.phases(), len(shop.requests("GET", "logs$"))) == (["broken"] * 2, 2)
 
 
+@pytest.mark.long
 def test_running_jobs_are_awaited_for_a_while_at_little_cost(ci, shop):
     filer = Filer(shop)
     ci.run(None, jobs=[job("a"), job("slow", None)])
@@ -115,6 +120,7 @@ def test_running_jobs_are_awaited_for_a_while_at_little_cost(ci, shop):
     assert sum(each["status"] == 200 for each in shop.requests("GET", "jobs$")) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("end", "status"), [("cancelled", "completed"), (None, "waiting")])
 def test_jobs_fail_and_pass_in_runs_that_never_get_through(ci, shop, end, status):
     filer = Filer(shop)
@@ -127,6 +133,7 @@ def test_jobs_fail_and_pass_in_runs_that_never_get_through(ci, shop, end, status
     assert late.first == late.poll() == Filer(shop, late.shared).first == []
 
 
+@pytest.mark.long
 def test_jobs_that_fail_through_a_cancellation_leave_the_workflow_green(ci, shop):
     filer, stopped = Filer(shop), job("unit", "cancelled", seconds=20)
     missing = job_log("error: no coverage data")
@@ -145,6 +152,7 @@ def test_jobs_that_fail_through_a_cancellation_leave_the_workflow_green(ci, shop
     assert names(filer.poll()) == names(Filer(shop).first) == ["lint"]
 
 
+@pytest.mark.long
 def test_optional_jobs_of_a_cancelled_run_do_not_count(ci, shop):
     ci.push(
         {
@@ -156,6 +164,7 @@ def test_optional_jobs_of_a_cancelled_run_do_not_count(ci, shop):
     assert names(Filer(shop).first) == ["unit"]
 
 
+@pytest.mark.long
 def test_first_poll_finds_what_later_runs_did_not_repair(ci, shop):
     manual = {"event": "workflow_dispatch", "path": "deploy.yml"}
     ci.run("failure", ago=20 * DAY, run_name="Restore", jobs=[job("old")], **manual)
@@ -168,6 +177,7 @@ def test_first_poll_finds_what_later_runs_did_not_repair(ci, shop):
     assert (names(filer.first), filer.phases()) == (["nightly", "production"], ["broken"] * 2)
 
 
+@pytest.mark.long
 def test_error_of_a_tag_ends_with_its_workflow_file(ci, shop, monkeypatch):
     ci.red(tag="v1")
     shared = Filer(shop).shared
@@ -175,6 +185,7 @@ def test_error_of_a_tag_ends_with_its_workflow_file(ci, shop, monkeypatch):
     assert Filer(shop, shared).phases() == ["fixed"]
 
 
+@pytest.mark.long
 def test_more_waiting_runs_than_the_cursor_holds_do_not_hide_a_later_failure(ci, shop, monkeypatch):
     monkeypatch.setattr("aggregator.ci.watching.watch.UNFINISHED", 1)
     monkeypatch.setattr("aggregator.ci.watching.watch.AT_ONCE", 2)

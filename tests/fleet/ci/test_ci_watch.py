@@ -39,6 +39,7 @@ def test_etag_holds_for_one_token_only(ci, shop):
     )
 
 
+@pytest.mark.long
 def test_turning_it_on_finds_only_what_is_red_now_although_filtered_lists_are_stale(ci, shop):
     shop.fault("ACT-01", seconds=3600)
     ci.run("failure", path="lint.yml")
@@ -51,6 +52,7 @@ def test_turning_it_on_finds_only_what_is_red_now_although_filtered_lists_are_st
     assert filer.watch.tracker.errors[found.group].commits == (good["head_sha"], bad["head_sha"])
 
 
+@pytest.mark.long
 def test_only_watched_red_runs_become_errors(ci, shop):
     filer = Filer(shop, branches=["release/*", "error-*"], excluded=["docs"])
     for conclusion in ("cancelled", "skipped", "neutral", "action_required", "invented_later"):
@@ -68,6 +70,7 @@ def test_only_watched_red_runs_become_errors(ci, shop):
 DEPENDABOT = {"event": "dynamic", "path": "dynamic/dependabot/dependabot-updates"}
 
 
+@pytest.mark.long
 def test_dependabot_and_runs_that_issues_start_are_ignored(ci, shop):
     filer = Filer(shop, branches=["*"])
     ci.rerun(ci.run("failure", event="issues"), "success")
@@ -81,6 +84,7 @@ def test_dependabot_and_runs_that_issues_start_are_ignored(ci, shop):
     assert len(filer.poll()) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", [{"event": "issues"}, DEPENDABOT])
 def test_error_that_an_earlier_release_took_from_an_ignored_run_ends(ci, shop, kind, monkeypatch):
     ci.red(**kind)
@@ -96,6 +100,7 @@ def test_error_that_an_earlier_release_took_from_an_ignored_run_ends(ci, shop, k
     assert (filer.phases(), red_workflows(filer)) == (["flaky"], [])
 
 
+@pytest.mark.long
 def test_green_ignored_run_ends_the_error_of_a_push_only_on_another_commit(ci, shop):
     filer = Filer(shop)
     ci.red(jobs=[])  # an invalid file fails at the push, whatever its events are
@@ -128,6 +133,7 @@ def test_slow_run_and_rerun_beyond_the_first_page_are_found(ci, shop, takeover):
     assert filer.watch.cursor.unfinished == ()
 
 
+@pytest.mark.long
 def test_new_filer_continues_after_the_cursor_and_works_off_a_backlog(ci, shop):
     first = Filer(shop)
     ci.run("failure")
@@ -137,12 +143,14 @@ def test_new_filer_continues_after_the_cursor_and_works_off_a_backlog(ci, shop):
     assert [len(second.first), len(second.poll()), len(second.poll())] == [20, 5, 0]
 
 
+@pytest.mark.long
 def test_green_attempt_does_not_hide_the_red_one(ci, shop):
     filer = Filer(shop)
     ci.rerun(ci.red(), "success")
     assert (len(filer.poll()), filer.phases()) == (1, ["flaky"])
 
 
+@pytest.mark.long
 def test_slow_red_run_does_not_outlast_a_later_green_one(ci, shop):
     slow, _ = ci.run(None), ci.green()
     filer = Filer(shop)
@@ -150,6 +158,7 @@ def test_slow_red_run_does_not_outlast_a_later_green_one(ci, shop):
     assert (len(filer.poll()), filer.phases()) == (1, ["fixed"])
 
 
+@pytest.mark.long
 def test_copied_jobs_of_a_partial_rerun_do_not_count_again(ci, shop):
     filer = Filer(shop)
     run = ci.red(ago=60, jobs=[{"name": name, "log": failing(f"test_{name}")} for name in "ab"])
@@ -159,6 +168,7 @@ def test_copied_jobs_of_a_partial_rerun_do_not_count_again(ci, shop):
     assert (filer.poll(), filer.phases()) == ([], ["flaky", "broken"])
 
 
+@pytest.mark.long
 def test_large_matrix_is_one_error_and_costs_few_requests(ci, shop):
     filer = Filer(shop)
     jobs = [{"name": f"test ({n})", "log": failing("test_total")} for n in range(120)]
@@ -168,6 +178,7 @@ def test_large_matrix_is_one_error_and_costs_few_requests(ci, shop):
     assert len(shop.requests()) < 40
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("checks", ["read", "none"])
 def test_time_out_is_a_failure_and_other_cancellations_are_not(ci, shop, checks):
     text = "jobs:\r\n  lint:\r\n    timeout-minutes: 2\r\n  b:\r\n    name: 'build'\r\n    timeout-minutes: 10 #\r\n"
@@ -182,6 +193,7 @@ def test_time_out_is_a_failure_and_other_cancellations_are_not(ci, shop, checks)
     assert [(job.kind, job.earlier_seconds) for job in jobs_of(filer.poll())] == [("timeout", (580,))]
 
 
+@pytest.mark.long
 def test_failures_without_a_log_say_why(ci, shop):
     filer = Filer(shop)
     ci.run("failure", jobs=[])
@@ -197,6 +209,7 @@ def test_failures_without_a_log_say_why(ci, shop):
         assert words in found.record.message
 
 
+@pytest.mark.long
 def test_untidy_log_is_read_again_after_its_download_broke(ci, shop):
     filer = Filer(shop)
     log = job_log(
@@ -210,12 +223,14 @@ def test_untidy_log_is_read_again_after_its_download_broke(ci, shop):
     assert len(shop.requests("GET", "logs$")) == 2
 
 
+@pytest.mark.long
 def test_expired_address_of_a_log_is_never_shown(ci, shop):
     ci.red()
     shop.fault("LOG-01", seconds=0)
     assert Filer(shop).first[0].record.message == "Job build has no log: its download failed (HTTPError)"
 
 
+@pytest.mark.long
 def test_poll_that_fails_halfway_loses_and_repeats_nothing(ci, shop):
     filer = Filer(shop)
     ci.red("test_a")
@@ -226,6 +241,7 @@ def test_poll_that_fails_halfway_loses_and_repeats_nothing(ci, shop):
     assert [job.tests[0][-6:] for job in jobs_of(filer.poll())] == ["test_a", "test_b"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("kind", "status"), [("classic", 404), ("installation", 403)])
 def test_stand_in_refuses_workflow_files_without_their_permission(ci, shop, kind, status):
     token = ci.token(kind, contents="write")
@@ -234,6 +250,7 @@ def test_stand_in_refuses_workflow_files_without_their_permission(ci, shop, kind
         assert shop.github.post("git/trees", {"tree": tree}, token=token).status_code == expected
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("state", "phase"), [(None, "fixed"), ("deleted", "fixed"), ("disabled_manually", "broken")]
 )
@@ -253,6 +270,7 @@ def test_error_ends_with_its_workflow_file(ci, shop, monkeypatch, state, phase):
     assert error.is_open or "deleted or renamed" in why_closed(error, None)
 
 
+@pytest.mark.long
 def test_log_that_appears_late_is_read(ci, shop, monkeypatch):
     def pauses():
         for number in range(1, len(LOG_PAUSES) + 1):

@@ -26,6 +26,7 @@ def test_node_files_the_issue_and_names_the_pattern_until_it_is_corrected(start,
     )
 
 
+@pytest.mark.long
 def test_analysis_names_the_pattern_and_uses_the_others(tmp_path, capsys):
     (tmp_path / "patterns").write_text(f"{SLOW}\n[jam]\npattern = 'jammed'")
     (tmp_path / "log").write_text(f"{TEST}\njammed\n")

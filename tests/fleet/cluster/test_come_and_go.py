@@ -153,6 +153,7 @@ def test_copy_of_a_running_machine_is_found_and_can_take_a_new_identity(new):
     first.wait_linked(copy)
 
 
+@pytest.mark.long
 def test_join_on_the_disk_of_another_machine_takes_a_new_identity(new):
     first = new("first").found()
     invitation = first.invite("--uses", "2")

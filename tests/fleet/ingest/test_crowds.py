@@ -60,6 +60,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Generator[DaemonProcess]:
         yield node
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "data",
     [

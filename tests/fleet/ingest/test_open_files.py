@@ -3,9 +3,12 @@
 import resource
 from pathlib import Path
 
+import pytest
+
 from tests.fleet.harness import DaemonProcess
 
 
+@pytest.mark.long
 def test_node_raises_its_limit_of_open_files(tmp_path: Path) -> None:
     node = DaemonProcess(tmp_path)
     node.within = ("prlimit", "--nofile=1024:2048")

@@ -109,6 +109,7 @@ def test_check_asks_passes_and_leaves_no_ref(live, shop, tmp_path):
     assert_clean(shop)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("typed", "options", "code", "words"),
     [
@@ -205,6 +206,7 @@ def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
     assert_clean(shop)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "writes", [(4,), pytest.param(range(1, 25), marks=pytest.mark.long)], ids=["claim", "each"]
 )
@@ -226,6 +228,7 @@ def test_ctrl_c_while_a_write_is_under_way_leaves_nothing(live, shop, proxy, wri
         assert_clean(shop)
 
 
+@pytest.mark.long
 def test_second_ctrl_c_ends_a_stuck_cleanup_and_names_the_ref(live, shop, proxy, monkeypatch):
     def interrupt(request, send):
         if "/git/refs" in request.url:
@@ -288,6 +291,7 @@ def test_rate_limit_ends_the_steps_and_the_cleanup_waits(live, shop):
     assert_clean(shop)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("settings", "remedy"),
     [

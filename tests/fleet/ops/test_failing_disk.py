@@ -263,6 +263,7 @@ async def test_command_that_cannot_write_names_the_file_and_changes_nothing(
     assert home.config.read_text() == "[bundle]\nthreshold = 3\n"
 
 
+@pytest.mark.long
 async def test_report_without_permission_names_the_group(tmp_path: Path) -> None:
     home = Home(tmp_path)
     home.config.write_text("")

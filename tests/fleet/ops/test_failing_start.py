@@ -327,6 +327,7 @@ def test_truncated_database_log_loses_only_its_end_and_counts_nothing_twice(tmp_
         assert len(node.counts()) == len(kinds)
 
 
+@pytest.mark.long
 def test_node_replaces_the_sockets_of_a_dead_program(tmp_path: Path) -> None:
     node = DaemonProcess(tmp_path)
     for name, kind in (

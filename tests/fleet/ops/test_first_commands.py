@@ -124,6 +124,7 @@ def test_second_init_knows_whether_issues_are_on(home):
     assert "currently paused" in shell.run("init").stdout
 
 
+@pytest.mark.long
 def test_long_error_message_wraps_on_a_terminal_but_not_in_a_pipe(tmp_path):
     command = [sys.executable, "-m", "node.cli", "--socket", str(tmp_path / "none"), "errors"]
     options = {"env": {"HOME": str(tmp_path), **own_variables()}, "cwd": ROOT, "timeout": PATIENCE}

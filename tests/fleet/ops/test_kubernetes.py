@@ -41,6 +41,7 @@ def test_renewal_applies_both_secrets_unless_invite_fails():
     assert renew_secrets(invite="false") == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["full-nodes.yaml", "light-sidecar.yaml", "kubernetes.yaml"])
 def test_pod_fits_the_level_restricted_or_names_the_level_that_it_needs(name):
     pod = read_manifests(name)[-1]["spec"]["template"]["spec"]
@@ -55,6 +56,7 @@ def test_pod_fits_the_level_restricted_or_names_the_level_that_it_needs(name):
     assert bool(forbidden) == ("enforce=privileged" in (EXAMPLES / name).read_text())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", sorted({each.name for each in EXAMPLES.iterdir()} - {"compose.yaml"}))
 def test_manifest_is_valid_by_the_schemas_of_kubernetes(name):
     for manifest in read_manifests(name):

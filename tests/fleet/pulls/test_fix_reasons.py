@@ -12,6 +12,7 @@ CRASH = {
 }
 
 
+@pytest.mark.long
 def test_reason_is_listed_and_commented_and_try_writes_nothing(shop, start):
     def commit(requirements):
         files = {"worker.py": "import tide\n", "requirements.txt": requirements}

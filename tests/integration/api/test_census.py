@@ -1,5 +1,7 @@
 """All commands count errors alike, and `bundle` names the threshold that holds one back."""
 
+import pytest
+
 from aggregator.state.ci import service_of
 from aggregator.state.declaration import merge_subject
 from node.api.errors.census import count_listed
@@ -20,6 +22,7 @@ def decide(view, *decision):
     view.known.shared.put_decision(view.known.shared.decide(*decision, "alice"))
 
 
+@pytest.mark.long
 async def test_status_stats_bundle_and_the_lists_give_one_number(tmp_path):
     view = FakeView(tmp_path)
     queries = Queries(view.services)

@@ -119,6 +119,7 @@ async def test_limited_list_is_cheap_with_many_errors(tmp_path: Path, monkeypatc
             assert len(judged) <= limit
 
 
+@pytest.mark.long
 async def test_a_long_list_arrives_complete_and_in_order(tmp_path: Path):
     view = some_view(tmp_path)
     view.count(*(tally(1000 + each) for each in range(250)), number=1)
@@ -127,6 +128,7 @@ async def test_a_long_list_arrives_complete_and_in_order(tmp_path: Path):
     assert [row.signature for row in rows[3:]] == [name(1), *(name(1000 + each) for each in range(250))]
 
 
+@pytest.mark.long
 async def test_all_answers_agree_about_an_error(tmp_path: Path):
     off = f'[github]\nrepository = "{REPOSITORY}"\n'
     on = f"{off}[filing]\nissues = true\n"
@@ -149,6 +151,7 @@ async def test_all_answers_agree_about_an_error(tmp_path: Path):
         assert status.enabled == (settings == on)
 
 
+@pytest.mark.long
 async def test_no_two_answers_contradict_each_other_about_any_error(tmp_path: Path):
     view, state = (
         some_view(tmp_path),
@@ -365,6 +368,7 @@ async def test_status_says_for_an_hour_that_programs_had_to_wait(tmp_path: Path)
         assert (await ask(client.status)).told_to_wait == {"busy": 2}
 
 
+@pytest.mark.long
 async def test_a_decision_takes_effect_and_is_recorded(tmp_path: Path):
     for decision, state in (
         (DecisionRequest(action="mute", subject=name(2)), "muted"),

@@ -15,6 +15,7 @@ HALF_A_BODY = b"POST /v1/decisions HTTP/1.1\r\nHost: n\r\nContent-Length: 50\r\n
 OFTEN = 100  # attempts within which two tasks of a connection ended at the same moment
 
 
+@pytest.mark.long
 async def test_clients_that_disconnect_within_a_body_affect_no_other(tmp_path: Path) -> None:
     path = tmp_path / "c.sock"
     with capture_logs() as events:

@@ -70,6 +70,7 @@ async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own
         assert (row.members, row.assignees) == (members, [login])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("wanted", "text"),
     [

@@ -51,6 +51,7 @@ async def test_control_socket_exports_metrics(tmp_path: Path) -> None:
     assert values[f"{PREFIX}errors", ()] == 4
 
 
+@pytest.mark.long
 async def test_tcp_port_exports_metrics_but_accepts_no_changes(tmp_path: Path) -> None:
     view = some_view(tmp_path)
     for host in ("127.0.0.1", "localhost"):
@@ -65,6 +66,7 @@ async def test_tcp_port_exports_metrics_but_accepts_no_changes(tmp_path: Path) -
                 nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_silent_clients_of_the_port_take_few_descriptors_and_delay_nobody(
     tmp_path: Path, mock_clock: trio.testing.MockClock
 ) -> None:

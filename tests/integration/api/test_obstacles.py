@@ -38,6 +38,7 @@ def look(filed="", paused=False, listened=True, **presences):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fleet", "cause", "is_problem"),
     [

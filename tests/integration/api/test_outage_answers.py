@@ -126,6 +126,7 @@ async def test_old_error_of_a_job_is_quiet_until_it_occurs_again(tmp_path):
     assert [state_text(row) for row in await rows_of(view)] == ["due"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("host", ["db", "10.0.0.5", "8.8.4.4", "eu-west." * 12 + "db"])
 async def test_outage_has_one_title_everywhere(tmp_path, monkeypatch, host):
     async def read_sample(_total):

@@ -91,6 +91,7 @@ def shop(tmp_path):
     return Shop(tmp_path)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sampled", [True, False])
 @pytest.mark.parametrize("form", FORMS)
 async def test_message_with_other_values_finds_only_its_error(shop, form, sampled):
@@ -102,6 +103,7 @@ async def test_message_with_other_values_finds_only_its_error(shop, form, sample
     await shop.check({FORMS[form]("order 977 has no items"): []})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "form", ["{}", "[Auto-Generated] {} #12", "{}, called by main.run", "New error: {}"]
 )
@@ -144,6 +146,7 @@ async def test_type_place_and_key_choose_among_errors_with_one_message(shop):
     )
 
 
+@pytest.mark.long
 async def test_pattern_and_format_string_cover_a_word_that_was_never_seen(shop):
     shop.fail(1, "payment declined for user alice")
     shop.fail(2, "tenant acme has no plan", source='raise ShopError(f"tenant {name} has no plan")')

@@ -32,6 +32,7 @@ def view(tmp_path):
     return view
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("subject", "other", "staying"),
     [

@@ -132,6 +132,7 @@ async def test_commits_are_ordered_by_time_also_after_their_day_is_summed_up(sho
     assert (found.previous, found.summary.first_seen) == (commits[1], rfc3339(NOON + 2 * HOUR + 3))
 
 
+@pytest.mark.long
 @PAUSES
 async def test_only_the_first_release_with_a_returned_error_fails(shop, pause):
     await shop.fail("2.3.0", 1)

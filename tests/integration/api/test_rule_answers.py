@@ -35,6 +35,7 @@ async def test_rule_without_matches_gets_a_hint(commands, condition, hint):
     assert hint in rules.added_text(await commands.add(RuleRequest(no_issue=True, **condition)))
 
 
+@pytest.mark.long
 async def test_removal_makes_room_and_needs_more_than_a_position(commands):
     for number in range(RULES):
         last = (await commands.add(RuleRequest(threshold=number + 1))).row

@@ -123,6 +123,7 @@ async def test_output_says_when_a_filter_only_selects_rows(world):
     assert await world.found(since="7d", machine="gpu3") == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("sort", "first"), [("", 10), ("count", 10), ("trend", 10), ("new", 1), ("last", 1)]
 )

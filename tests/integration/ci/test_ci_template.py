@@ -30,6 +30,7 @@ def folder(tmp_path, monkeypatch):
     return folder
 
 
+@pytest.mark.long
 def test_template_is_a_valid_workflow_that_gives_the_shell_no_names(folder):
     workflow = YAML(typ="safe", pure=True).load(template(CLI).text)
     validate(workflow, get_builtin_schema("github-workflows"))
@@ -59,6 +60,7 @@ def test_password_in_the_package_address_gets_a_warning(folder, capsys):
         assert ("ERROR_AGGREGATOR_PACKAGE_TOKEN" in capsys.readouterr().err) is is_warned
 
 
+@pytest.mark.long
 def test_only_the_job_that_cannot_write_gets_secrets_and_the_sandbox(folder):
     text = template(CLI, fix=True).text
     workflow = YAML(typ="safe", pure=True).load(text)
@@ -117,6 +119,7 @@ def test_mistake_in_a_workflow_is_explained_in_plain_words(folder, content, why)
         template(CLI, check=True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fix", [False, True])
 def test_template_leaves_itself_out_and_check_names_each_change(folder, fix):
     with pytest.raises(Problem, match="To make one"):

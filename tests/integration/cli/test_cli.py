@@ -103,6 +103,7 @@ async def test_reading_commands_print_tables_without_colour_in_a_pipe(tmp_path: 
             assert ran.out.strip()
 
 
+@pytest.mark.long
 async def test_status_has_the_documented_fields(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         brief = (await home.run("status")).out
@@ -127,6 +128,7 @@ async def test_status_has_the_documented_fields(tmp_path: Path):
     assert plain["filing"]["pending"] == 1
 
 
+@pytest.mark.long
 async def test_status_names_the_programs_that_lose_errors_and_the_remedy(tmp_path: Path):
     async with node(tmp_path) as (home, view):
         assert "To fix it" not in (await home.run("status")).out
@@ -142,6 +144,7 @@ async def test_status_names_the_programs_that_lose_errors_and_the_remedy(tmp_pat
     assert [each["about"] for each in plain["losses"]] == ["check out", "mailer"]  # of the last day
 
 
+@pytest.mark.long
 async def test_errors_as_json_have_a_stable_schema(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         rows = (await home.run("errors", "--json")).json
@@ -163,6 +166,7 @@ async def test_errors_as_json_have_a_stable_schema(tmp_path: Path):
     assert rows[0]["issue"] is None
 
 
+@pytest.mark.long
 async def test_errors_can_be_filtered(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         muted = (await home.run("errors", "--json", "--state", "muted")).json
@@ -177,6 +181,7 @@ async def test_errors_can_be_filtered(tmp_path: Path):
     assert "choose from 'below-threshold', 'due'" in wrong.err
 
 
+@pytest.mark.long
 async def test_a_hostile_title_cannot_control_the_terminal(tmp_path: Path):
     evil = tally(5, 9, title="E: \x1b[31m[red]bold\u202e")
     async with node(tmp_path, evil) as (home, _):
@@ -204,6 +209,7 @@ async def test_show_and_preview_describe_one_error(tmp_path: Path):
     assert "there is no error s1-ffff" in missing.err
 
 
+@pytest.mark.long
 async def test_an_empty_name_is_refused(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         answer = await home.run("show", "")
@@ -211,6 +217,7 @@ async def test_an_empty_name_is_refused(tmp_path: Path):
     assert "does not exist" in answer.err
 
 
+@pytest.mark.long
 async def test_bundle_runs_at_once_or_as_a_dry_run(tmp_path: Path):
     async with node(tmp_path) as (home, view):
         dry = (await home.run("bundle", "--dry-run", "--json")).json
@@ -242,6 +249,7 @@ async def test_every_decision_reaches_the_node(tmp_path: Path):
     assert both.code == 2
 
 
+@pytest.mark.long
 async def test_without_a_node_the_exit_code_is_three_and_the_message_has_a_remedy(tmp_path: Path):
     home = Home(tmp_path)
     home.config.write_text("")
@@ -263,6 +271,7 @@ async def test_without_a_node_the_exit_code_is_three_and_the_message_has_a_remed
     assert set(codes.values()) == {3}
 
 
+@pytest.mark.long
 async def test_enable_stores_the_repository_and_never_the_token(tmp_path: Path):
     token = "ghp_" + "a1B2" * 9
     async with node(tmp_path) as (home, view):
@@ -279,6 +288,7 @@ async def test_enable_stores_the_repository_and_never_the_token(tmp_path: Path):
     assert not files_with(token, tmp_path)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("app_id", [0, 7])
 async def test_enable_says_once_how_the_owner_of_the_token_steers(tmp_path: Path, app_id: int):
     home = Home(tmp_path)
@@ -309,6 +319,7 @@ async def test_disable_then_enable_restores_every_value(tmp_path: Path):
     assert {e["key"]: e["value"] for e in after} == {e["key"]: e["value"] for e in before}
 
 
+@pytest.mark.long
 async def test_enable_without_a_repository_names_the_missing_setting(tmp_path: Path):
     home = Home(tmp_path)
     ran = await home.run("enable")
@@ -340,6 +351,7 @@ async def test_settings_are_typed_checked_and_shown_with_their_source(tmp_path: 
         assert (await home.run("config", *wrong)).code == 2
 
 
+@pytest.mark.long
 async def test_a_configuration_is_checked_with_file_and_reason(tmp_path: Path):
     home = Home(tmp_path)
     home.config.write_text("[bundle]\nthreshold = 'x'\n")
@@ -351,6 +363,7 @@ async def test_a_configuration_is_checked_with_file_and_reason(tmp_path: Path):
     assert (await home.run("config", "check")).code == 0
 
 
+@pytest.mark.long
 async def test_init_creates_only_missing_files(tmp_path: Path):
     home = Home(tmp_path)
     first = (await home.run("init", "--json")).json
@@ -366,6 +379,7 @@ async def test_init_creates_only_missing_files(tmp_path: Path):
     assert (await home.run("config", "check")).code == 0
 
 
+@pytest.mark.long
 async def test_report_uses_the_ingest_socket_and_prints_the_issue(tmp_path: Path):
     home = Home(tmp_path)
     home.config.write_text("")
@@ -425,6 +439,7 @@ def test_init_tells_root_how_to_choose_another_place(
     assert text.count("run this under another account") == said
 
 
+@pytest.mark.long
 async def test_init_says_that_a_running_node_must_be_restarted(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         first, again = await home.run("init"), await home.run("init")
@@ -432,6 +447,7 @@ async def test_init_says_that_a_running_node_must_be_restarted(tmp_path: Path):
     assert "restart the node" not in again.out
 
 
+@pytest.mark.long
 async def test_leader_does_not_deny_the_repository_while_issues_are_paused(tmp_path: Path):
     view, home = (
         some_view(tmp_path, ON.replace("issues = true", "issues = true\npaused = true")),
@@ -441,6 +457,7 @@ async def test_leader_does_not_deny_the_repository_while_issues_are_paused(tmp_p
         assert (await home.run("leader")).out.startswith("Issues are off or paused, or ")
 
 
+@pytest.mark.long
 async def test_status_says_that_another_machine_still_creates_issues(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         status = msgspec.convert((await home.run("status", "--json")).json, Status)
@@ -463,6 +480,7 @@ async def test_wrong_command_is_named_in_one_short_line(tmp_path: Path):
     assert len(ran.err) < 120
 
 
+@pytest.mark.long
 async def test_preview_shows_an_issue_as_people_see_it(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         text = (await home.run("preview", name(2))).out
@@ -471,6 +489,7 @@ async def test_preview_shows_an_issue_as_people_see_it(tmp_path: Path):
     assert "<!--" not in text
 
 
+@pytest.mark.long
 async def test_wrong_usage_exits_with_two(tmp_path: Path):
     home = Home(tmp_path)
     for line in ("nothing", "show", "mute", "report x --severity bad", "report x --context y"):
@@ -491,6 +510,7 @@ RECORDS = b"""{"message": "order 77 has no owner", "type": "ValueError", "servic
 """
 
 
+@pytest.mark.long
 async def test_explain_reads_records_and_needs_no_node(tmp_path: Path):
     home = Home(tmp_path)
     home.config.write_text("")
@@ -517,6 +537,7 @@ async def test_pulls_classify_reads_records_and_texts_and_needs_no_node(tmp_path
     assert ran.code == 1
 
 
+@pytest.mark.long
 async def test_pulls_classify_takes_plain_lines_and_an_argument(tmp_path: Path):
     home, line = Home(tmp_path), b"helm: command not found\r\n"
     starts = (b"\xef\xbb\xbf", b"", b'"deploy": ', b"{job} ", b"[1] ", b"caf\xe9: ")
@@ -525,6 +546,7 @@ async def test_pulls_classify_takes_plain_lines_and_an_argument(tmp_path: Path):
     assert (await home.run("pulls", "classify", line.decode())).out.startswith("command_missing")
 
 
+@pytest.mark.long
 async def test_explain_shows_the_decision_about_a_known_error(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         ran = await home.run("explain", name(2))
@@ -574,6 +596,7 @@ async def test_exec_keeps_output_and_status_of_the_command(tmp_path: Path):
     assert (await home.run("exec", "true")).code == 0
 
 
+@pytest.mark.long
 async def test_settings_are_not_written_to_a_file_that_the_node_does_not_read(tmp_path: Path):
     async with node(tmp_path) as (home, view):
         before, mine = home.config.read_text(), tmp_path / ".config" / "error-aggregator" / "config.toml"
@@ -587,6 +610,7 @@ async def test_settings_are_not_written_to_a_file_that_the_node_does_not_read(tm
         assert (home.config.read_text(), mine.exists(), view.reloads) == (before, False, 0)
 
 
+@pytest.mark.long
 async def test_a_named_file_is_written_with_a_warning_if_the_node_does_not_read_it(tmp_path: Path):
     async with node(tmp_path) as (home, view):
         other = tmp_path / "other.toml"

@@ -97,6 +97,7 @@ async def test_two_machines_become_a_fleet(tmp_path: Path):
         assert each.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.long
 async def test_join_hides_the_log_of_the_network_library(tmp_path: Path):
     alice, bob = founded(tmp_path / "alice"), CommandLine(tmp_path / "bob")
     async with another_program() as where:
@@ -170,6 +171,7 @@ def test_a_damaged_invitation_is_refused(tmp_path: Path):
     assert not bob.state.exists()
 
 
+@pytest.mark.long
 async def test_an_invitation_as_an_argument_is_refused_and_not_repeated(tmp_path: Path):
     line = token(founded(tmp_path / "alice")).strip()
     for arguments in ((line,), (line[:90], f"-{line[90:]}"), ("--untested", line)):
@@ -206,6 +208,7 @@ def test_an_invitation_is_pasted_into_a_terminal_that_does_not_show_it(tmp_path:
     assert line[10:40].encode() not in shown
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "address",
     [

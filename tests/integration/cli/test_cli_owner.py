@@ -39,11 +39,13 @@ def act(directory: Path) -> str:
     return subprocess.run(command, cwd=ROOT, capture_output=True, check=True, text=True).stdout.strip()
 
 
+@pytest.mark.long
 def test_files_that_root_creates_for_the_service_belong_to_the_service(state: Path):
     os.chown(state, SERVICE, SERVICE)
     assert act(state) == " ".join([str(SERVICE)] * 6 + ["0"])
     assert (state / "made").stat().st_uid == SERVICE
 
 
+@pytest.mark.long
 def test_root_stays_root_in_its_own_directory(state: Path):
     assert act(state).startswith("0 0 0")

@@ -23,6 +23,7 @@ async def test_many_errors_are_muted_for_a_time_or_none_is(tmp_path):
         assert "forever" not in (await home.run("show", "12")).out
 
 
+@pytest.mark.long
 async def test_many_errors_are_forgotten_and_merged(tmp_path):
     async with node(tmp_path) as (home, view):
         shared = view.known.shared
@@ -32,6 +33,7 @@ async def test_many_errors_are_forgotten_and_merged(tmp_path):
         assert joined(shared, name(3)) == {name(1), name(2), name(3)}
 
 
+@pytest.mark.long
 async def test_number_in_two_repositories_needs_the_repository(tmp_path):
     async with node(tmp_path) as (home, view):
         view.known.shared.put_fact(FactKey("acme/lib", name(2)), Fact(IssueState.FILED, NOW, 12))
@@ -41,6 +43,7 @@ async def test_number_in_two_repositories_needs_the_repository(tmp_path):
         assert (await home.run("preview", address, "--json")).json["group"] == name(3)
 
 
+@pytest.mark.long
 async def test_issue_of_a_renamed_repository_is_listed_once(tmp_path):
     async with node(tmp_path) as (home, view):
         view.known.shared.put_fact(FactKey("acme/before", name(3)), Fact(IssueState.FILED, NOW, 12))

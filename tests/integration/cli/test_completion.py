@@ -105,6 +105,7 @@ def type_all(shell, home, startup):
     return received
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shell", ["bash", pytest.param("zsh", marks=[needs_zsh, pytest.mark.long])])
 def test_line_from_the_help_turns_completion_on(shell, tmp_path):
     (tmp_path / "script").write_text(make_script(shell))
@@ -130,12 +131,14 @@ def test_zsh_loads_an_installed_script(tmp_path):
     assert type_all("zsh", tmp_path, startup) == COMPLETIONS
 
 
+@pytest.mark.long
 def test_unknown_shell_is_refused():
     done = run("completion", "fish")
     assert (done.returncode, done.stdout) == (2, "")
     assert re.search("bash.*zsh", done.stderr)
 
 
+@pytest.mark.long
 def test_missing_library_names_the_extra():
     done = run("completion", "bash", before="import sys; sys.modules['shtab'] = None")
     assert (done.returncode, done.stdout) == (1, "")

@@ -21,6 +21,7 @@ def listed(text):
     return ", ".join(re.findall(r"(?m)^  (\w[\w-]*(?:, \w+)?) ", text)).split(", ")
 
 
+@pytest.mark.long
 def test_help_fits_one_screen_and_begins_with_the_first_steps():
     code, text, _ = run("--help")
     assert code == 0
@@ -33,6 +34,7 @@ def test_help_fits_one_screen_and_begins_with_the_first_steps():
     assert run("") == (2, text, "")
 
 
+@pytest.mark.long
 def test_full_help_lists_every_command():
     code, text, _ = run("help --all")
     assert code == 0
@@ -45,11 +47,13 @@ def read_sections():
     return dict(part.split(":\n", 1) for part in parts)
 
 
+@pytest.mark.long
 def test_full_help_has_one_column_of_descriptions():
     lines = "\n".join(read_sections().values()).splitlines()
     assert len({re.match(r"  \S* +", line).end() for line in lines}) == 1
 
 
+@pytest.mark.long
 def test_full_help_teaches_two_ways_to_stop_issues_and_ends_with_the_advanced_commands():
     sections = read_sections()
     (stops,) = (text for title, text in sections.items() if title.startswith("Stop"))
@@ -68,6 +72,7 @@ def test_both_ways_to_ask_about_a_command_agree(command):
     assert ran == run(f"{command} --help") == (0, ran.out, "")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("typed", "meant"),
     [

@@ -81,6 +81,7 @@ def test_a_program_without_access_prints_the_fix_and_marks_nothing(tmp_path, nod
     assert f"SupplementaryGroups={grp.getgrgid(GROUP).gr_name} " in line
 
 
+@pytest.mark.long
 def test_a_running_program_prints_the_fix_once_and_flush_accepts_any_spool(tmp_path, node):
     (tmp_path / "home").chmod(0o700)
     code = "del os.environ['INVOCATION_ID']; end = os._exit; aggregator.install()\n"
@@ -89,22 +90,26 @@ def test_a_running_program_prints_the_fix_once_and_flush_accepts_any_spool(tmp_p
     assert "Add its account to the group" in line
 
 
+@pytest.mark.long
 def test_the_spool_of_a_users_own_node_counts(tmp_path, node):
     (tmp_path / "error-aggregator").mkdir()
     (tmp_path / "error-aggregator" / database.NAME).touch()
     assert fail(tmp_path, CRASH, XDG_STATE_HOME=str(tmp_path)) == (True, [])
 
 
+@pytest.mark.long
 def test_a_refused_error_is_not_marked(tmp_path, node):
     node.path.chmod(0o600)
     node.manners.refuse = "too large"
     assert fail(tmp_path, CRASH) == (False, [])
 
 
+@pytest.mark.long
 def test_an_error_that_is_dropped_without_a_node_is_not_marked(tmp_path):
     assert fail(tmp_path, CRASH, AGGREGATOR_ON_ABSENT="drop") == (False, [])
 
 
+@pytest.mark.long
 def test_the_fix_is_not_taken_for_the_error_of_a_program(tmp_path):
     line = f"{access.DENIED} Add SupplementaryGroups=error-aggregator to its unit."
     assert read_outputs(["the silo is empty", line]).reason == "the silo is empty"

@@ -26,6 +26,7 @@ def find_titles(folder, code):
     return sorted({each.name: each.title for each in signed}.values())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "call",
     [
@@ -48,10 +49,12 @@ def test_exception_among_the_arguments_is_the_error(tmp_path, call):
     ]
 
 
+@pytest.mark.long
 def test_call_without_the_exception_stays_one_error(tmp_path):
     assert len(find_titles(tmp_path, LOOP.format("logging.error('%s failed', step.__name__)"))) == 1
 
 
+@pytest.mark.long
 def test_failed_task_of_dask_is_named_after_its_exception(tmp_path):
     frames = '  File "/srv/mill.py", line 3, in grind\n'
     template = "Compute Failed\nTask:  %s\nException: %r\nTraceback: %r\n"
@@ -62,11 +65,13 @@ def test_failed_task_of_dask_is_named_after_its_exception(tmp_path):
     ]
 
 
+@pytest.mark.long
 def test_http_status_among_the_arguments_splits_a_call(tmp_path):
     code = "for values in (('ann', 404), ('bob', 404), ('bob', 503)): logging.error('%s got HTTP %d', *values)"
     assert find_titles(tmp_path, code) == [f"Error: … got HTTP {each} in program" for each in (404, 503)]
 
 
+@pytest.mark.long
 def test_calls_stay_apart_if_the_exception_has_no_frame_of_the_program(tmp_path):
     code = "for what in ('mail', 'payment', 'mail'): logging.error(what + ' failed: %s', TimeoutError())"
     assert len(find_titles(tmp_path, code)) == 2

@@ -21,6 +21,7 @@ worker.Worker._ensure_running = start
 """
 
 
+@pytest.mark.long
 def test_first_repeats_go_singly_and_never_cause_different_errors_to_be_folded(tmp_path):
     with FakeNode(tmp_path / "ingest.sock") as node:
         run(tmp_path, BURST)
@@ -29,6 +30,7 @@ def test_first_repeats_go_singly_and_never_cause_different_errors_to_be_folded(t
     assert sum(each["count"] for each in node.records) == 302
 
 
+@pytest.mark.long
 def test_repeats_are_folded_while_no_node_is_there(tmp_path):
     run(tmp_path, BURST)
     (spool,) = (tmp_path / "spool").iterdir()
@@ -48,6 +50,7 @@ def test_tags_are_read_as_people_type_them(typed):
     assert Settings({"AGGREGATOR_TAGS": typed}).tags == {"gpu": "RTX 4090", "zone": "eu"}
 
 
+@pytest.mark.long
 def test_installed_program_sends_its_tags_its_sentence_and_its_innermost_variables(tmp_path):
     (tmp_path / "site-packages").mkdir()
     (tmp_path / "site-packages/mill.py").write_text(

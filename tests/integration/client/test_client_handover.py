@@ -27,6 +27,7 @@ def count_spooled(folder):
     return sum(len(read_spool(path)[1]) for path in (folder / "spool").iterdir())
 
 
+@pytest.mark.long
 def test_logged_errors_reach_the_node_before_a_signal_ends_the_program(tmp_path):
     with FakeNode(tmp_path / "ingest.sock") as node:
         node.manners.hold_acks = True
@@ -34,6 +35,7 @@ def test_logged_errors_reach_the_node_before_a_signal_ends_the_program(tmp_path)
         assert len(node.wait_records(5)) == 5
 
 
+@pytest.mark.long
 def test_spool_takes_the_first_errors_at_once_but_a_storm_does_not_fill_it(tmp_path):
     run(tmp_path, KILLED.format(60, 400))
     assert 128 <= count_spooled(tmp_path) <= 129
@@ -74,8 +76,9 @@ def test_process_waits_half_a_second_in_a_minute():
     assert waits == pytest.approx([0.2, 0.2, 0.1, 0, 0.2])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("report", ["logging.exception('no flour')", "traceback.print_exc()"])
-@pytest.mark.parametrize("method", ["fork", pytest.param("forkserver", marks=pytest.mark.long)])
+@pytest.mark.parametrize("method", ["fork", "forkserver"])
 def test_failure_that_a_worker_shows_and_raises_counts_once(tmp_path, report, method):
     """From Python 3.14 on, `forkserver` is the default."""
     code = f"""

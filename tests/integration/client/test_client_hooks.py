@@ -36,6 +36,7 @@ def installed(code: str) -> str:
     return code.replace("\n", "import aggregator; aggregator.install()\n", 1)
 
 
+@pytest.mark.long
 def test_failing_program_is_reported_and_ends_as_without_the_client(
     tmp_path: Path, node: FakeNode
 ) -> None:
@@ -64,6 +65,7 @@ def test_the_notice_names_the_issue_or_the_signature(tmp_path: Path, node: FakeN
     assert run(tmp_path, installed(FAILING)).stderr.endswith("queued as s1-ab (will attempt to fix)\n")
 
 
+@pytest.mark.long
 def test_there_is_no_notice_if_the_node_does_not_accept_the_report(
     tmp_path: Path, node: FakeNode
 ) -> None:
@@ -73,6 +75,7 @@ def test_there_is_no_notice_if_the_node_does_not_accept_the_report(
     assert NOTICE not in run(tmp_path, installed(FAILING), patient=False).stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", ["import aggregator", "import aggregator; aggregator.install()"])
 def test_without_install_the_library_does_nothing(tmp_path: Path, node: FakeNode, form: str) -> None:
     bare = run(tmp_path, FAILING)
@@ -83,6 +86,7 @@ def test_without_install_the_library_does_nothing(tmp_path: Path, node: FakeNode
     assert not (tmp_path / "spool").exists()
 
 
+@pytest.mark.long
 def test_previous_hooks_are_called(tmp_path: Path, node: FakeNode) -> None:
     done = run(tmp_path, """
         import sys, threading, aggregator
@@ -120,6 +124,7 @@ def test_intended_exits_are_not_reported(tmp_path: Path, node: FakeNode, stop: s
     assert node.connections == 0
 
 
+@pytest.mark.long
 def test_broken_pipe_is_an_error_unless_stdout_was_closed(tmp_path: Path, node: FakeNode) -> None:
     code = """
         import os, sys, aggregator
@@ -140,6 +145,7 @@ def test_broken_pipe_is_an_error_unless_stdout_was_closed(tmp_path: Path, node: 
     assert node.wait_records(1)[0]["type"] == "BrokenPipeError"
 
 
+@pytest.mark.long
 def test_exception_of_an_unawaited_task_is_reported(tmp_path: Path, node: FakeNode) -> None:
     run(tmp_path, """
         import asyncio, aggregator
@@ -184,6 +190,7 @@ def test_warnings_without_a_handler_are_still_printed(tmp_path: Path, node: Fake
     assert run(tmp_path, code).stderr == "seen once\n"
 
 
+@pytest.mark.long
 def test_a_forked_process_has_its_own_session_and_log(tmp_path: Path, node: FakeNode) -> None:
     run(tmp_path, """
         import logging, os, aggregator
@@ -244,6 +251,7 @@ def test_an_exception_that_ends_a_child_of_multiprocessing_is_reported(
     assert (record["message"], record["ended"]) == ("the child", True)
 
 
+@pytest.mark.long
 def test_errors_after_our_own_end_are_sent(tmp_path: Path, node: FakeNode) -> None:
     run(tmp_path, """
         import atexit, aggregator
@@ -253,6 +261,7 @@ def test_errors_after_our_own_end_are_sent(tmp_path: Path, node: FakeNode) -> No
     assert node.wait_records(1)[0]["message"] == "the very last"
 
 
+@pytest.mark.long
 def test_the_sender_stays_a_thread_if_gevent_replaces_threads_after_the_import(
     tmp_path: Path, node: FakeNode
 ) -> None:
@@ -266,6 +275,7 @@ def test_the_sender_stays_a_thread_if_gevent_replaces_threads_after_the_import(
     assert (done.stdout, len(node.records)) == ("True\n", 1)
 
 
+@pytest.mark.long
 def test_a_closed_connection_does_not_kill_the_program(tmp_path: Path, node: FakeNode) -> None:
     node.manners.drop_connections = 3
     done = run(tmp_path, """
@@ -280,6 +290,7 @@ def test_a_closed_connection_does_not_kill_the_program(tmp_path: Path, node: Fak
     assert len(node.wait_records(1)) >= 1
 
 
+@pytest.mark.long
 def test_only_the_standard_library_is_needed(tmp_path: Path, node: FakeNode) -> None:
     done = run(tmp_path, """
         import sys

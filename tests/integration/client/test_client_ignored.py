@@ -43,6 +43,7 @@ done.acquire()
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("handler", "caller", "errors"),
     [
@@ -85,6 +86,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.long
 def test_asyncio_stream_is_reported_only_if_the_program_has_opened_it(tmp_path):
     assert [each["context"]["logged"] for each in report(tmp_path, HANG_UP + STREAMS)] == ["cannot ask"]
 
@@ -138,6 +140,7 @@ parse()
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "ignore", ["[ValueError]", "ValueError", "['JSONDecodeError']", "'json.JSONDecodeError, OSError'"]
 )
@@ -145,6 +148,7 @@ def test_listed_exceptions_and_their_subclasses_are_never_reported(tmp_path, ign
     assert count(report(tmp_path, FAILURES, f", ignore={ignore}")) == {"KeyError": 1}
 
 
+@pytest.mark.long
 def test_variable_lists_exceptions_too(tmp_path):
     records = report(tmp_path, FAILURES, AGGREGATOR_IGNORE="json.decoder.JSONDecodeError")
     assert count(records) == {"KeyError": 1}

@@ -22,6 +22,7 @@ log.error("too many", extra={f"field_{number}": number for number in range(500)}
 """
 
 
+@pytest.mark.long
 def test_plain_fields_are_kept_bounded_and_redacted(tmp_path):
     first, second = report(tmp_path, CALLS)
     assert first["log_fields"] == {
@@ -35,6 +36,7 @@ def test_plain_fields_are_kept_bounded_and_redacted(tmp_path):
     assert len(second["log_fields"]) == limits.LOG_FIELDS
 
 
+@pytest.mark.long
 def test_program_that_sends_no_log_lines_sends_no_fields(tmp_path):
     assert ["log_fields" in each for each in report(tmp_path, CALLS, ", log_lines=0")] == [False, False]
 

@@ -277,6 +277,7 @@ def test_flask_is_seen_in_debug_mode_if_it_is_imported_before_or_after(
     assert [record["type"] for record in node.wait_records(1)] == ["ZeroDivisionError"]
 
 
+@pytest.mark.long
 def test_nothing_is_lost_if_a_child_ends_at_once(tmp_path: Path, node: FakeNode) -> None:
     """As the work horse of RQ does."""
     run(tmp_path, """
@@ -302,6 +303,7 @@ def test_the_plugin_for_pytest_reports_failed_tests(tmp_path: Path, node: FakeNo
     assert (record["type"], record["context"]["test"]) == ("AssertionError", "test_it.py::test_broken")
 
 
+@pytest.mark.long
 def test_loguru_before_version_0_8_logs_and_reports_errors(tmp_path: Path, node: FakeNode) -> None:
     """Its records have no template. `make compatibility` has only the newest version."""
     (tmp_path / "loguru").mkdir()

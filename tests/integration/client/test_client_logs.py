@@ -138,6 +138,7 @@ def test_a_stream_and_the_access_log_belong_to_their_request(play: Play) -> None
     """) == {"stream": ["view", "Bob"], "outside": ["start"]}  # fmt: skip
 
 
+@pytest.mark.long
 def test_an_error_that_an_unknown_server_logs_after_the_request_has_its_lines(play: Play) -> None:
     assert play("""
         def app(environ, start_response):

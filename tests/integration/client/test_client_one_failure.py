@@ -69,6 +69,7 @@ def test_log_calls_of_one_handler_are_one_error_only_if_the_exception_is_among_t
     assert found == HANDLERS
 
 
+@pytest.mark.long
 def test_error_has_the_name_of_a_plain_logged_exception_and_keeps_the_first_sentence(tmp_path):
     both, plain = (
         report(tmp_path, in_handler(handler))[0]
@@ -78,6 +79,7 @@ def test_error_has_the_name_of_a_plain_logged_exception_and_keeps_the_first_sent
     assert both["context"]["logged"] == "left out"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("ending", ["pass", "raise"])
 def test_first_sentence_is_not_held_back(tmp_path, ending):
     patient = "import aggregator.client.queue as queue, time; queue.HOLD_SECONDS = 600\n"
@@ -86,11 +88,13 @@ def test_first_sentence_is_not_held_back(tmp_path, ending):
     assert count(report(tmp_path, patient + in_handler(handler))) == {"KeyError": 1}
 
 
+@pytest.mark.long
 def test_sentence_and_exception_that_end_the_program_count_once(tmp_path):
     records = report(tmp_path, in_handler("log.error('left out'); log.exception(error); raise"))
     assert count(records) == {"KeyError": 1}
 
 
+@pytest.mark.long
 def test_sentence_of_an_outer_handler_or_after_the_block_stays_an_error(tmp_path):
     program = """
         def pack():
@@ -105,6 +109,7 @@ def test_sentence_of_an_outer_handler_or_after_the_block_stays_an_error(tmp_path
     assert count(report(tmp_path, program)) == {"KeyError": 1, "left out": 1, "the belt has stopped": 1}
 
 
+@pytest.mark.long
 def test_sentence_about_a_stop_stays_an_error(tmp_path):
     program = """
         try: sys.exit(3)
@@ -131,6 +136,7 @@ def run_from_argv(handle):
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("handler", "expected"),
     [
@@ -152,6 +158,7 @@ def test_command_error_that_ends_a_command_of_django_counts_once(tmp_path, handl
     assert count(report(tmp_path, program)) == expected
 
 
+@pytest.mark.long
 def test_traceback_that_rich_draws_counts_unless_a_log_handler_draws_it(tmp_path):
     (tmp_path / "rich").mkdir()
     (tmp_path / "rich/traceback.py").write_text(
@@ -182,6 +189,7 @@ sys.stderr.write("no paper")
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "failure",
     [
@@ -237,6 +245,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "handler",
     [
@@ -253,6 +262,7 @@ def test_each_request_that_awaits_one_failed_task_counts_once_under_one_name(tmp
     assert len({sign(msgspec.convert(each, ErrorRecord)).name for each in records}) == 1
 
 
+@pytest.mark.long
 def test_exception_that_passes_one_decorator_in_two_threads_counts_once(tmp_path):
     program = """
         from concurrent.futures import ThreadPoolExecutor

@@ -76,6 +76,7 @@ def assert_exactly(node: FakeNode, count: int) -> None:
     ]
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_acknowledged_errors_are_counted_and_removed(tmp_path: Path, node: FakeNode) -> None:
     report(0, 300)
@@ -326,6 +327,7 @@ def test_a_flush_writes_everything_to_disk_if_the_connection_ends_meanwhile(
     assert len(read_spool(spools(tmp_path)[0])[1]) == 100
 
 
+@pytest.mark.long
 def test_a_program_that_ends_with_a_full_spool_loses_nothing(tmp_path: Path) -> None:
     """A program that fails once a minute fills its spool within a day."""
     done = run(tmp_path, """
@@ -376,6 +378,7 @@ def test_a_program_that_ends_after_many_errors_loses_none(tmp_path: Path) -> Non
     assert len(read_spool(spools(tmp_path)[0])[1]) == 200
 
 
+@pytest.mark.long
 def test_ending_program_without_a_spool_waits_for_a_slow_node(tmp_path: Path, node: FakeNode) -> None:
     run(tmp_path, """
         import aggregator
@@ -435,11 +438,13 @@ def test_errors_go_to_disk_if_the_sender_fails(
     assert [record["message"] for record in read_spool(spools(tmp_path)[0])[1]] == ["message 0"]
 
 
+@pytest.mark.long
 def test_spool_can_be_disabled(tmp_path: Path) -> None:
     run(tmp_path, "import aggregator; aggregator.install(on_absent='drop'); 1 / 0", patient=False)
     assert not (tmp_path / "spool").exists()
 
 
+@pytest.mark.long
 def test_a_file_in_place_of_the_socket_is_not_used(tmp_path: Path) -> None:
     (tmp_path / "ingest.sock").write_text("a file")
     run(tmp_path, "import aggregator; aggregator.install(); 1 / 0", patient=False)
@@ -460,6 +465,7 @@ def test_a_link_in_the_spool_directory_is_not_followed(
     assert (tmp_path / "victim").read_text() == "precious"
 
 
+@pytest.mark.long
 def test_a_program_that_closes_all_descriptors_keeps_its_files_clean(
     tmp_path: Path, node: FakeNode
 ) -> None:
@@ -478,6 +484,7 @@ def test_a_program_that_closes_all_descriptors_keeps_its_files_clean(
     assert [(tmp_path / f"file{number}").read_bytes() for number in range(8)] == [b""] * 8
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_a_storm_becomes_few_records(node: FakeNode) -> None:
     for _ in range(5_000):
@@ -501,6 +508,7 @@ def test_a_storm_while_the_node_is_away_needs_little_disk_space(tmp_path: Path) 
         assert sum(record.get("count", 1) for record in node.records) == 3_000
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_errors_of_many_threads_are_all_counted(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(transport, "IDLE_SECONDS", 0.001)

@@ -38,6 +38,7 @@ def report(folder, code, options="", under_exec=False):
     return [each for each in node.records for _ in range(each.get("count", 1))]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "hook",
     [
@@ -49,7 +50,7 @@ def report(folder, code, options="", under_exec=False):
         "(logging.critical(f'the mill has crashed: {given[1]!r}'), sys.exit(3))",
     ],
 )
-@pytest.mark.parametrize("under_exec", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.parametrize("under_exec", [False, True])
 def test_crash_counts_once_if_our_hook_was_replaced(tmp_path, hook, under_exec):
     (record,) = report(tmp_path, f"sys.excepthook = lambda *given: {hook}\ngrind()", "", under_exec)
     assert (record["type"], record["ended"]) == ("KeyError", True)
@@ -92,6 +93,7 @@ def test_further_lines_of_a_printed_message_are_not_a_later_failure(tmp_path):
     assert len(report(tmp_path, code + "\nsys.exit(1)", under_exec=True)) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("ending", ["raise", "raise OSError('no bread') from error"])
 def test_printing_does_not_change_the_name_of_a_crash(tmp_path, ending):
     code = "def bake():\n  try: grind()\n  except KeyError as error: {}\nbake()"
@@ -101,6 +103,7 @@ def test_printing_does_not_change_the_name_of_a_crash(tmp_path, ending):
     assert sign(msgspec.convert(printed, ErrorRecord)) == sign(msgspec.convert(plain, ErrorRecord))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "code",
     [
@@ -126,12 +129,14 @@ def test_failed_test_is_not_a_crash(tmp_path):
     assert report(tmp_path, code) == []
 
 
+@pytest.mark.long
 def test_hooks_turn_printed_exceptions_off_and_on(tmp_path):
     code = CATCH + "traceback.print_exc()"
     assert report(tmp_path, code, ", hooks='main logging'") == []
     assert [each["handled"] for each in report(tmp_path, code, ", hooks='printed'")] == [True]
 
 
+@pytest.mark.long
 def test_traceback_after_a_log_line_about_it_does_not_count_again(tmp_path):
     assert (
         len(report(tmp_path, CATCH + "logging.error(f'cannot grind: {error}'); traceback.print_exc()"))

@@ -117,6 +117,7 @@ def test_logged_failure_and_its_wrappers_count_once(tmp_path, inner, outer, main
     assert sorted(each["type"] for each in report(tmp_path, inner, outer, main)) == types
 
 
+@pytest.mark.long
 def test_log_line_before_a_wrapper_does_not_change_the_name_of_the_crash(tmp_path):
     names = []
     for name, inner in (("a", LOG), ("b", "")):

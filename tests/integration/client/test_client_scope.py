@@ -53,6 +53,7 @@ def test_error_keeps_its_scope_if_it_is_logged_further_out(play):
     }
 
 
+@pytest.mark.long
 def test_concurrent_scopes_stay_apart_and_cover_their_tasks_and_pools(play):
     found = play("""
         @scope(job="any")
@@ -68,6 +69,7 @@ def test_concurrent_scopes_stay_apart_and_cover_their_tasks_and_pools(play):
     assert found == {"a": (["a", "aa"], {"job": "a"}), "b": (["b", "bb"], {"job": "b"})}
 
 
+@pytest.mark.long
 def test_innermost_of_a_scope_and_a_known_job_has_the_lines(play):
     found = play("""
         __name__ = "huey.api"

@@ -114,6 +114,7 @@ main()
 """
 
 
+@pytest.mark.long
 def test_a_watched_main_is_reported_once(tmp_path: Path, node: FakeNode) -> None:
     done = run(tmp_path, PROGRAM)
     assert done.returncode == 1
@@ -124,6 +125,7 @@ def test_a_watched_main_is_reported_once(tmp_path: Path, node: FakeNode) -> None
     assert functions == ["main"]
 
 
+@pytest.mark.long
 def test_watch_works_with_asyncio(tmp_path: Path, node: FakeNode) -> None:
     run(tmp_path, """
         import asyncio, aggregator

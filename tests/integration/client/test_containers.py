@@ -176,6 +176,7 @@ async def test_program_of_the_example_reports_to_the_node_of_its_host(
     assert context["sender"]["uid"] == container.user
 
 
+@pytest.mark.long
 @needs_root
 @needs_sandbox
 async def test_errors_of_a_container_without_the_group_arrive_through_the_spool(tmp_path: Path) -> None:
@@ -185,6 +186,7 @@ async def test_errors_of_a_container_without_the_group_arrive_through_the_spool(
         assert (await sender_of(node))["sender"] == {"uid": container.user, "spooled": True}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("mode", "connected"), [(0o660, errno.EACCES), (0o666, 0)])
 @needs_root
 @needs_sandbox
@@ -198,6 +200,7 @@ async def test_group_has_no_effect_in_a_user_namespace(
         assert (await sender_of(node))["sender"]["uid"] == FIRST + container.user
 
 
+@pytest.mark.long
 @needs_root
 @needs_sandbox
 async def test_errors_of_a_container_wait_until_the_node_runs(tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ def execute(folder: Path, *argv: str, service: str = "") -> tuple[int, str, str]
     return done.returncode, done.stdout, done.stderr
 
 
+@pytest.mark.long
 def test_exec_reports_a_failed_command_with_its_last_lines(tmp_path: Path, node: FakeNode) -> None:
     script = "echo out; echo one >&2; echo two >&2; exit 3"
     status, out, err = execute(tmp_path, "sh", "-c", script, service="backup")
@@ -163,6 +164,7 @@ def test_exec_reports_a_missing_command(tmp_path: Path, node: FakeNode) -> None:
     assert (record["type"], record["message"]) == ("no-such-command-here failed", "command not found")
 
 
+@pytest.mark.long
 def test_exec_says_that_the_interpreter_of_a_script_is_missing(tmp_path: Path, node: FakeNode) -> None:
     (tmp_path / "job.sh").write_text("#!/bin/bash\r\nexit 0\r\n")  # written on Windows
     (tmp_path / "job.sh").chmod(0o700)
@@ -196,6 +198,7 @@ def test_exec_does_not_wait_for_background_processes_of_the_command(
     assert done.returncode == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "before", ["", "import os; vars(os).pop('pidfd_open', None)"], ids=["as it is", "no pidfd"]
 )
@@ -206,6 +209,7 @@ def test_a_background_process_can_write_errors_after_exec_has_ended(tmp_path: Pa
     assert (done.returncode, done.stdout, done.stderr) == (0, "alive\n", "late\n")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["TERM", "HUP", "USR1"])
 def test_exec_forwards_signals(tmp_path: Path, node: FakeNode, name: str) -> None:
     script = f"trap 'echo stopped; exit 0' {name}; echo ready; while :; do sleep 0.05; done"

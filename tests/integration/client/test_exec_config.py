@@ -37,6 +37,7 @@ def test_errors_go_to_the_socket_and_spool_of_the_file(tmp_path, words):
     assert any(each.is_file() for each in spool.rglob("*"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("words", [[*CONFIG, "exec"], ["exec", *CONFIG]])
 def test_command_runs_although_the_file_is_missing(tmp_path, words):
     done = run(tmp_path, *words, *FAIL)

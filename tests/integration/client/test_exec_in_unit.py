@@ -84,6 +84,7 @@ def read_number(process):
     return int(process.stdout.readline())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("prefix", ["", "@"])
 def test_all_notifications_come_from_the_main_process(unit, tmp_path, prefix):
     address = f"{prefix}{tmp_path}/n"
@@ -99,6 +100,7 @@ def test_all_notifications_come_from_the_main_process(unit, tmp_path, prefix):
     assert main.wait(SECONDS) == 0
 
 
+@pytest.mark.long
 def test_a_notification_carries_its_descriptor_and_exec_keeps_no_copy(unit, tmp_path):
     code = """
         reader, writer = os.pipe()
@@ -113,6 +115,7 @@ def test_a_notification_carries_its_descriptor_and_exec_keeps_no_copy(unit, tmp_
     assert main.wait(SECONDS) == 0
 
 
+@pytest.mark.long
 def test_the_socket_for_notifications_is_removed_after_a_stop(unit, tmp_path):
     main = unit("print(os.environ['NOTIFY_SOCKET']); signal.pause()", NOTIFY_SOCKET=str(tmp_path / "n"))
     path = main.stdout.readline().strip()
@@ -130,6 +133,7 @@ def test_a_unit_that_can_write_nowhere_still_notifies(tmp_path, monkeypatch):
         assert receive(systemd)[0] == "READY=1"
 
 
+@pytest.mark.long
 def test_the_command_owns_the_passed_socket_and_the_watchdog(unit):
     code = """
         own = sorted(name for name, value in os.environ.items() if value == str(os.getpid()))
@@ -194,10 +198,12 @@ def test_a_crash_is_reported_and_noted_as_systemd_sees_it(unit, tmp_path, number
         assert f"AGGREGATOR_STATUS={-number}\n" in receive(journal)[0]
 
 
+@pytest.mark.long
 def test_a_broken_pipe_stays_a_failure_of_the_unit(unit):
     assert unit("signal.signal(13, signal.SIG_DFL); signal.raise_signal(13)").wait(SECONDS) == 141
 
 
+@pytest.mark.long
 def test_exec_in_a_script_of_a_unit_changes_neither_variables_nor_status(unit, tmp_path):
     code = "print(os.environ['WATCHDOG_PID'], os.environ['NOTIFY_SOCKET']); signal.raise_signal(15)"
     script, address = str(os.getpid()), str(tmp_path / "n")

@@ -187,6 +187,7 @@ def test_services_and_levels_stay_apart_within_the_bounds_of_memory_and_count(mo
     assert max(count for _, count in client.counts) == 3
 
 
+@pytest.mark.long
 def test_full_queue_adds_up_only_messages_of_one_error():
     names = {}
     for message in make_messages(Random(5), 1_000):

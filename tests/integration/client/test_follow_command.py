@@ -137,6 +137,7 @@ def test_log_without_levels_gets_one_notice(machine, node, lines, notices):
     assert machine.run(given="\n".join(lines))[1].count("--match") == notices
 
 
+@pytest.mark.long
 def test_notice_does_not_wait_for_the_end(machine):
     with machine.start() as process:
         print("oats\n" * 200, end="", file=process.stdin, flush=True)
@@ -194,6 +195,7 @@ def test_stack_trace_waits_for_its_end_so_that_a_stop_does_not_split_it(machine,
         assert len(tail.feed(b"")) == 3
 
 
+@pytest.mark.long
 def test_kernel_is_followed_beside_a_unit_without_the_noise_of_drivers(machine, node):
     killed = "Out of memory: Killed process 81 (grind) total-vm:900kB, anon-rss:800kB, file-rss:0kB"
     noise = "ACPI Error: AE_NOT_FOUND, During name lookup/catalog", "usb 1-1: no answer"

@@ -62,17 +62,20 @@ def test_exec_passes_data_on_and_keeps_none_of_it(shell, node):
     assert (record["message"], record.get("logs"), record["severity"]) == ("", None, "critical")
 
 
+@pytest.mark.long
 def test_exec_keeps_the_order_of_two_outputs_in_one_file(shell):
     done = shell(f"{A} exec -- sh -c 'for n in $(seq 200); do echo a; echo b >&2; done' 2>&1")
     assert done.stdout == b"a\nb\n" * 200
 
 
+@pytest.mark.long
 def test_exec_leaves_a_terminal_to_the_command(options):
     outer, inner = os.openpty()
     with open(outer), open(inner):
         assert subprocess.run(f"{A} exec -- test -t 1", stdout=inner, **options).returncode == 0
 
 
+@pytest.mark.long
 def test_exec_ends_at_a_closed_pipe_and_fails_at_a_full_disk(shell, node):
     assert shell(f"{A} exec -- yes | head -1").stdout == b"y\n"
     assert shell(f"{A} exec -- echo data >/dev/full").returncode == 1
@@ -80,11 +83,13 @@ def test_exec_ends_at_a_closed_pipe_and_fails_at_a_full_disk(shell, node):
     assert record["message"] == "cannot write standard output: No space left on device"
 
 
+@pytest.mark.long
 def test_a_silent_command_learns_that_nobody_reads(shell):
     wait = "import select; p = select.poll(); p.register(1, 0); print(1, flush=True); p.poll()"
     assert shell(f"{A} exec -- '{sys.executable}' -c '{wait}' | head -1").stdout == b"1\n"
 
 
+@pytest.mark.long
 def test_exec_does_not_wait_for_a_busy_background_process(options):
     command = f"{A} exec -- sh -c 'yes & head -c 300000 /dev/zero'"
     with subprocess.Popen(command, stdout=subprocess.PIPE, **options) as process:
@@ -108,6 +113,7 @@ def test_exec_names_the_test_that_failed(shell, node, tmp_path):
     assert "rye" not in record["logs"]
 
 
+@pytest.mark.long
 def test_one_exception_is_one_error_through_each_entrance(shell, node, tmp_path, monkeypatch):
     (tmp_path / "mill.py").write_text(
         "import sys, aggregator\nif sys.argv[1:]: aggregator.install()\n"
@@ -121,6 +127,7 @@ def test_one_exception_is_one_error_through_each_entrance(shell, node, tmp_path,
     assert len({signed(record).name for record in records}) == 1
 
 
+@pytest.mark.long
 def test_report_keeps_the_end_of_a_long_log(tmp_path, monkeypatch):
     (tmp_path / "log").write_text("INFO fine\n" * 99_000 + "ERROR: the silo is full\n")
     with open(tmp_path / "log") as log:
@@ -147,6 +154,7 @@ def test_follow_loses_and_combines_nothing_in_a_burst(shell, node):
     assert [record["message"] for record in node.wait_records(700)] == messages
 
 
+@pytest.mark.long
 def test_follow_keeps_the_processes_of_a_unit_apart(shell, node, tmp_path):
     lines = [
         (1, "TypeError: damp", 6),
@@ -171,6 +179,7 @@ def systemd(options, monkeypatch):
     api.uninstall()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("result", "code", "status", "expected"),
     [

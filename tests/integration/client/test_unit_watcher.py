@@ -142,6 +142,7 @@ def test_the_most_specific_choice_decides_from_its_time_on(machine, records):
     assert [each["context"]["unit"] for each in records] == ["mill.service", "oven@2.service"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("unit", "started", "name"),
     [

@@ -47,6 +47,7 @@ def make_event(error, mechanism=None):
     return {**event, "platform": "python"}
 
 
+@pytest.mark.long
 async def test_events_count_each_failure_once_even_if_they_are_sent_twice(tmp_path):
     async with sdk_port(tmp_path) as (node, http, key):
         for number, event in enumerate(play(make_event), 1):
@@ -56,6 +57,7 @@ async def test_events_count_each_failure_once_even_if_they_are_sent_twice(tmp_pa
         assert sorted(node.counts().values()) == [1, 2]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("pause", [0, WINDOW])
 async def test_wrapper_that_ends_the_program_makes_its_logged_cause_a_crash(tmp_path, pause):
     def log(error, kind="logging"):

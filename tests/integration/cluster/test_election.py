@@ -190,6 +190,7 @@ async def test_only_the_first_candidate_sends_requests_to_github(
         assert set(world.runs) == {ORDER[0]}
 
 
+@pytest.mark.long
 async def test_killed_filer_is_replaced_within_half_a_minute_and_a_stopped_one_at_once(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -209,6 +210,7 @@ async def test_killed_filer_is_replaced_within_half_a_minute_and_a_stopped_one_a
             assert world.runs == {ORDER[0]: 1, ORDER[1]: 1}
 
 
+@pytest.mark.long
 async def test_next_candidate_files_if_the_disk_of_the_filer_is_full(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -219,6 +221,7 @@ async def test_next_candidate_files_if_the_disk_of_the_filer_is_full(
         assert creators(world) == [(name(1), ORDER[1])]
 
 
+@pytest.mark.long
 async def test_next_candidate_files_if_the_token_of_the_filer_is_refused(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

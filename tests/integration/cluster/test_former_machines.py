@@ -1,5 +1,7 @@
 """Former machines stay on disk and out of sync, and are there when somebody asks."""
 
+import pytest
+
 from aggregator import limits
 from aggregator.cluster import membership, sync
 from aggregator.cluster.absence import find_absences
@@ -16,6 +18,7 @@ async def plant(node, decisions):
     await node.store.commit([put_entry("decision", f"{d.kind} {d.subject}", d) for d in decisions])
 
 
+@pytest.mark.long
 async def test_newcomer_in_an_old_fleet_gets_all_mutes_and_no_former_machine(tmp_path, monkeypatch):
     async with two_nodes(tmp_path) as (fleet, alice, bob):
         await plant(alice, [*crowd(2_000, left=LONG_AGO), *map(mute, range(20)), *proof("new", NOW)])

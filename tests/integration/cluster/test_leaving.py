@@ -34,6 +34,7 @@ async def test_node_whose_link_was_just_cut_links_again_before_it_stops(tmp_path
         assert not worker.samples.waiting
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_said_goodbye", [True, False])
 async def test_last_node_warns_at_once_unless_the_holder_of_its_errors_has_stopped_cleanly(
     tmp_path, has_said_goodbye

@@ -90,6 +90,7 @@ async def test_a_node_admits_nobody_before_it_has_synced(
         assert len(bob.mesh.replica.roster.members()) == 1
 
 
+@pytest.mark.long
 async def test_a_new_member_survives_a_full_disk_at_its_first_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

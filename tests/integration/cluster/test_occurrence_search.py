@@ -4,6 +4,7 @@ from collections import Counter
 from random import Random
 from types import SimpleNamespace
 
+import pytest
 import trio
 
 from aggregator.occurrences.findings import Findings, Question
@@ -47,6 +48,7 @@ class Fleet:
         raise OSError("no answer")
 
 
+@pytest.mark.long
 async def test_each_node_is_searched_once_and_frozen_ones_hide_no_others(autojump_clock):
     fleet = Fleet(frozen=("007", "050"))
     found = await fleet.nodes["000"].ask(Question(), everywhere=True)
@@ -57,6 +59,7 @@ async def test_each_node_is_searched_once_and_frozen_ones_hide_no_others(autojum
     assert fleet.requests < 1_500
 
 
+@pytest.mark.long
 async def test_opened_occurrence_waits_for_no_frozen_node(autojump_clock):
     fleet = Fleet(frozen=("007",))
     assert (await fleet.nodes["000"].ask(Question(opened=123), everywhere=True)).body == b"body"

@@ -195,6 +195,7 @@ async def test_oldest_member_keeps_one_copy_of_all_origins_beside_its_own(new, a
     assert oldest.ids() == {"own", "19"}
 
 
+@pytest.mark.long
 async def test_samples_come_in_batches_and_repeats_cost_nothing(new, autojump_clock, monkeypatch):
     monkeypatch.setattr(wanted_samples, "CHANGED", 100)
     holder = new()
@@ -268,6 +269,7 @@ async def test_copy_from_a_clock_that_is_ahead_is_replaced(new, autojump_clock):
     assert host.ids() == {"right"}
 
 
+@pytest.mark.long
 async def test_full_database_does_not_fetch_what_it_has_deleted(new, autojump_clock):
     holder = new()
     host, fetched = new(holder), set()

@@ -26,6 +26,7 @@ def pages(machines, windows):
     return [page(f"spot{number}", age) for number in range(machines) for age in range(windows)]
 
 
+@pytest.mark.long
 async def test_newcomer_gets_bans_settings_and_mutes_first_and_the_oldest_pages_last(
     tmp_path, small_answers
 ):
@@ -46,6 +47,7 @@ async def test_newcomer_gets_bans_settings_and_mutes_first_and_the_oldest_pages_
         assert not bob.intake.refused
 
 
+@pytest.mark.long
 async def test_each_page_comes_from_one_neighbour_and_a_round_costs_what_changed(tmp_path):
     async with two_nodes(tmp_path) as (fleet, alice, bob):
         carol = await fleet.start("carol")
@@ -146,6 +148,7 @@ async def test_refused_pages_arrive_when_the_ban_is_lifted_or_their_time_has_com
         assert bob.pages() == alice.pages()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("data", [b"", b"noise", compress(b"\xc1"), pack(MachineList([]))])
 async def test_bad_answer_is_counted(tmp_path, data):
     async def reply(*_):

@@ -65,6 +65,7 @@ def test_the_first_standard_file_that_exists_is_read(tmp_path: Path) -> None:
     assert (loaded.path, loaded.config.bundle.threshold) == (directory / "config.toml", 4)
 
 
+@pytest.mark.long
 def test_a_home_without_permission_has_no_file(tmp_path: Path) -> None:
     tmp_path.chmod(0)
     command = [

@@ -1,8 +1,11 @@
 """`config get` warns about the setting that it shows."""
 
+import pytest
+
 from tests.integration.run_cli import Home
 
 
+@pytest.mark.long
 async def test_a_duration_without_unit_has_a_warning_beside_its_value(tmp_path):
     home = Home(tmp_path)
     home.config.write_text("[bundle]\ninterval = 20\n")

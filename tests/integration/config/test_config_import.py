@@ -114,6 +114,7 @@ def test_unreadable_file_changes_nothing(tmp_path):
     assert not list(tmp_path.glob("*.toml"))
 
 
+@pytest.mark.long
 async def test_analysis_uses_imported_patterns_and_hides_secrets(tmp_path):
     home = Home(tmp_path)
     (tmp_path / "old.yml").write_text(YAML)

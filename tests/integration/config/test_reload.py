@@ -45,6 +45,7 @@ async def access_of(place: Place) -> AsyncGenerator[GitHubAccess]:
         access.github.client.close()
 
 
+@pytest.mark.long
 async def test_a_new_token_is_used_at_once(tmp_path: Path) -> None:
     async with github_world() as world:
         place = Place(tmp_path, world)

@@ -60,6 +60,7 @@ def test_file_is_read_and_edited_however_it_was_saved(path):
         assert path.read_text("utf-8") == '# Größe\n[filing]\nlabels = ["défaut"]\nissues = true\n'
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("key", "value", "spellings"), SPELLINGS)
 def test_spelling_means_the_same_in_file_variable_and_command(path, key, value, spellings):
     for text in spellings:

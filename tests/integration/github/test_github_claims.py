@@ -36,6 +36,7 @@ async def created(world: World, nonce: str = "one") -> Claim:
     return head
 
 
+@pytest.mark.long
 async def test_claim_is_created_once_and_can_be_read_back(world: World) -> None:
     github = world.github()
     assert await github.perform(ReadClaim(SHOP, ROOT)) is None
@@ -47,6 +48,7 @@ async def test_claim_is_created_once_and_can_be_read_back(world: World) -> None:
     assert await github.perform(CreateClaim(claim("two"))) == head
 
 
+@pytest.mark.long
 async def test_only_one_of_many_processes_wins_a_claim(world: World) -> None:
     won: list[str] = []
 
@@ -63,6 +65,7 @@ async def test_only_one_of_many_processes_wins_a_claim(world: World) -> None:
     assert won == [head.nonce]
 
 
+@pytest.mark.long
 async def test_repeated_claim_is_the_same_claim(world: World) -> None:
     head = await created(world)
     assert await world.github().perform(CreateClaim(claim())) == head
@@ -85,6 +88,7 @@ async def test_claim_with_a_lost_answer_is_unsure_until_it_is_repeated(
     assert await created(world, "two") == head
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02", "FLT-03", "RTE-01", "RTE-02"])
 async def test_claim_with_a_failed_commit_counts_as_not_made(world: World, fault: str) -> None:
     await world.fault(fault, "POST", "*/git/commits")
@@ -93,17 +97,20 @@ async def test_claim_with_a_failed_commit_counts_as_not_made(world: World, fault
     assert await world.asked("POST", REFS) == []
 
 
+@pytest.mark.long
 async def test_claim_that_a_proxy_sends_twice_is_still_ours(world: World) -> None:
     await world.fault("FLT-06", "POST", "*/git/refs")
     assert await world.github().perform(CreateClaim(claim())) is not None
 
 
+@pytest.mark.long
 async def test_taken_claim_stays_taken_while_reads_are_stale(world: World) -> None:
     await created(world)
     await world.fault("FLT-05", path="*/git/ref/*", seconds=60)
     assert await world.github().perform(CreateClaim(claim("two"))) is None
 
 
+@pytest.mark.long
 async def test_a_taken_claim_whose_holder_cannot_be_read_is_unsure(world: World) -> None:
     await created(world)
     await world.fault("FLT-02", "GET", "*/git/ref/*", times=9)
@@ -111,6 +118,7 @@ async def test_a_taken_claim_whose_holder_cannot_be_read_is_unsure(world: World)
         await world.github().perform(CreateClaim(claim("two")))
 
 
+@pytest.mark.long
 async def test_advanced_claim_has_the_new_content(world: World) -> None:
     head = await created(world)
     assert await world.github().perform(AdvanceClaim(head.filed(7, 1_800_000_060.0))) is not None
@@ -119,6 +127,7 @@ async def test_advanced_claim_has_the_new_content(world: World) -> None:
     assert (now.state, now.number) == ("filed", 7)
 
 
+@pytest.mark.long
 async def test_only_one_of_two_processes_advances_a_claim(world: World) -> None:
     head = await created(world)
     first, second = (
@@ -129,6 +138,7 @@ async def test_only_one_of_two_processes_advances_a_claim(world: World) -> None:
     assert await world.github().perform(AdvanceClaim(first)) is not None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02", "FLT-03"])
 async def test_advance_with_a_lost_answer_is_unsure_until_it_is_repeated(
     world: World, fault: str
@@ -141,6 +151,7 @@ async def test_advance_with_a_lost_answer_is_unsure_until_it_is_repeated(
     assert await world.github().perform(AdvanceClaim(following)) is not None
 
 
+@pytest.mark.long
 async def test_an_advance_after_the_ref_was_removed_is_refused(world: World) -> None:
     head = await created(world)
     await remove(world)
@@ -149,6 +160,7 @@ async def test_an_advance_after_the_ref_was_removed_is_refused(world: World) -> 
     assert caught.value.reason is Reason.CLAIM_REFUSED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["RTE-01", "RTE-02"])
 @pytest.mark.parametrize("status", [403, 429])
 async def test_rate_limited_claim_counts_as_not_made(world: World, fault: str, status: int) -> None:
@@ -160,6 +172,7 @@ async def test_rate_limited_claim_counts_as_not_made(world: World, fault: str, s
     assert await world.github().perform(ReadClaim(SHOP, ROOT)) is None
 
 
+@pytest.mark.long
 async def test_foreign_ref_is_not_read_as_a_claim(world: World) -> None:
     branch = await world.http.get(
         f"{world.standin.url}/repos/{SHOP}/git/ref/heads/main", headers=headers(world)
@@ -210,6 +223,7 @@ async def test_empty_repository_is_refused_with_a_reason(world: World) -> None:
         assert caught.value.reason is Reason.CLAIM_REFUSED
 
 
+@pytest.mark.long
 async def test_group_that_is_no_valid_ref_name_is_refused(world: World) -> None:
     bad = msgspec.structs.replace(claim(), group="a..b")
     with pytest.raises(Rejected) as caught:
@@ -217,6 +231,7 @@ async def test_group_that_is_no_valid_ref_name_is_refused(world: World) -> None:
     assert caught.value.reason is Reason.CLAIM_REFUSED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("what", ["archived", "public", "issues off", "missing", "revoked"])
 async def test_nothing_is_written_without_permission(world: World, what: str) -> None:
     expected = {
@@ -241,6 +256,7 @@ async def test_nothing_is_written_without_permission(world: World, what: str) ->
     assert await world.asked("POST") == []
 
 
+@pytest.mark.long
 async def test_restored_permission_to_write_is_soon_noticed(world: World) -> None:
     github = world.github()
     await world.control("PATCH", f"/repositories/{SHOP}", archived=True)
@@ -256,6 +272,7 @@ async def test_allowed_public_repository_is_written_to(world: World) -> None:
     assert await world.github(allowed=frozenset({"Acme/Shop"})).perform(CreateClaim(claim())) is not None
 
 
+@pytest.mark.long
 async def test_a_renamed_repository_keeps_its_claims(world: World) -> None:
     await created(world)
     github = world.github()

@@ -61,6 +61,7 @@ TRANSPORT: list[tuple[Exception, type[Failure], type[Failure]]] = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("error", "read", "write"), TRANSPORT, ids=lambda value: repr(value)[:60])
 def test_transport_errors_are_not_sent_or_unsure(
     error: Exception, read: type[Failure], write: type[Failure]
@@ -89,6 +90,7 @@ LIMITS: list[tuple[GithubException, float]] = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("error", "wait"), LIMITS, ids=lambda value: repr(value)[:60])
 @pytest.mark.parametrize("write", [False, True])
 def test_rate_limited_request_had_no_effect_and_has_a_waiting_time(
@@ -125,6 +127,7 @@ REFUSALS: list[tuple[Exception, type[Failure], Reason]] = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("error", "kind", "reason"), REFUSALS, ids=lambda value: repr(value)[:60])
 @pytest.mark.parametrize("write", [False, True])
 def test_a_refusal_is_certain_and_has_its_reason(

@@ -53,6 +53,7 @@ async def test_created_issue_is_returned_as_github_stores_it(world: World) -> No
     assert world.statistics.writes == {("create issue", "done"): 1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "effect", "exists"),
     [("FLT-01", "", 1), ("FLT-02", "", 0), ("FLT-03", "before", 0), ("FLT-03", "after", 1)],
@@ -67,6 +68,7 @@ async def test_issue_with_a_lost_answer_is_sent_once_and_unsure(
     assert len(await world.issues()) == exists
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["RTE-01", "RTE-02"])
 @pytest.mark.parametrize("status", [403, 429])
 async def test_rate_limited_issue_is_sent_once_and_counts_as_not_made(
@@ -91,6 +93,7 @@ async def test_secondary_limit_contains_its_waiting_time(world: World) -> None:
     assert caught.value.retry_after == 7
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("title", "body"),
     [("", "text"), ("title", "x" * 65_537), ("t" * 2000, "text")],
@@ -118,6 +121,7 @@ async def test_repository_that_has_become_public_is_no_longer_written_to(world: 
     assert len(await world.asked("POST")) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fault", "reason"), [("STA-01", Reason.ISSUES_OFF), ("STA-04", Reason.FORBIDDEN)]
 )
@@ -132,6 +136,7 @@ async def test_issue_is_rejected_if_the_repository_has_changed_since_the_last_ch
     assert caught.value.reason is reason
 
 
+@pytest.mark.long
 async def test_the_list_has_all_issues_with_our_label_and_nothing_else(world: World) -> None:
     github = world.github()
     await github.perform(CREATE)
@@ -197,6 +202,7 @@ async def test_an_empty_repository_has_no_highest_number(world: World) -> None:
     assert await world.github().perform(HighestNumber(SHOP)) == 0
 
 
+@pytest.mark.long
 async def test_an_issue_that_the_list_does_not_show_yet_is_read_by_number(world: World) -> None:
     await world.fault("FLT-04", seconds=60)
     number = await filed(world)
@@ -206,6 +212,7 @@ async def test_an_issue_that_the_list_does_not_show_yet_is_read_by_number(world:
     assert read.body == BODY
 
 
+@pytest.mark.long
 async def test_read_distinguishes_absent_deleted_and_moved_issues_and_pull_requests(
     world: World,
 ) -> None:
@@ -230,6 +237,7 @@ async def test_read_distinguishes_absent_deleted_and_moved_issues_and_pull_reque
     assert (change.title, change.body) == ("a fix", "")
 
 
+@pytest.mark.long
 async def test_repeatedly_transferred_issue_does_not_affect_its_repository(world: World) -> None:
     github = world.github()
     for name in ("acme/other", "acme/third"):
@@ -292,6 +300,7 @@ async def test_edit_changes_only_the_given_fields(world: World) -> None:
     assert (read.body, read.open, read.state_reason) == ("new", True, "reopened")
 
 
+@pytest.mark.long
 async def test_a_duplicate_is_closed_with_its_original(world: World) -> None:
     original, other = await filed(world), await filed(world)
     github = world.github()
@@ -304,6 +313,7 @@ async def test_a_duplicate_is_closed_with_its_original(world: World) -> None:
     assert await github.perform(DuplicateOf(SHOP, other)) == original
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02", "FLT-03"])
 async def test_edit_with_a_lost_answer_is_sent_once_and_unsure(world: World, fault: str) -> None:
     number = await filed(world)
@@ -322,6 +332,7 @@ async def test_comment_is_created_once_and_listed_in_order(world: World) -> None
     assert [(each.body, each.author) for each in listed] == [("one", "fleet-bot"), ("two", "alice")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02", "FLT-03"])
 async def test_comment_with_a_lost_answer_is_sent_once_and_unsure(world: World, fault: str) -> None:
     number = await filed(world)
@@ -348,6 +359,7 @@ async def test_a_write_to_an_absent_issue_is_rejected(world: World) -> None:
         assert caught.value.reason is Reason.REJECTED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("role", "write", "triage"),
     [
@@ -388,6 +400,7 @@ async def test_properties_of_the_repository_and_the_login_are_read(world: World)
     assert await world.github().login() == "fleet-bot"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["", "shop", "acme/shop/x", "acme/..", "acme/shop?x=1", "../../user"])
 async def test_an_invalid_repository_name_is_never_sent(world: World, name: str) -> None:
     with pytest.raises(Rejected) as caught:

@@ -24,6 +24,7 @@ async def world():
         yield made
 
 
+@pytest.mark.long
 async def test_polls_and_downloads_do_not_use_the_queue_of_filing(world, tmp_path):
     github, free = GitHub(world.client(), world.clock, with_lanes=True), threading.Event()
     head = await github.perform(ReadHead(SHOP))

@@ -65,6 +65,7 @@ async def test_a_write_over_tls_that_breaks_before_the_answer_is_sent_once_and_u
         assert server.asked == ["POST /repos/acme/shop/issues"]
 
 
+@pytest.mark.long
 async def test_write_to_a_server_with_a_wrong_certificate_counts_as_not_sent(tmp_path: Path) -> None:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(certificate(tmp_path))

@@ -101,6 +101,7 @@ async def test_thousands_of_issues_by_strangers_neither_block_filing_nor_cost_ma
         assert await requests(world) - before <= most
 
 
+@pytest.mark.long
 async def test_issues_that_another_account_of_the_fleet_created_cost_no_request_at_each_run(
     world: World,
 ) -> None:

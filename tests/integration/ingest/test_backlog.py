@@ -69,6 +69,7 @@ async def test_answered_events_outlast_a_full_disk_and_further_ones_are_refused(
         assert node.counts() == {"Error: no flour": 1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("room", "size"), [(0, 1), (backlog.BYTES, 2 * backlog.BODY_BYTES)])
 async def test_request_without_room_waits_for_the_disk(tmp_path, monkeypatch, room, size):
     monkeypatch.setattr(backlog, "BYTES", room)
@@ -84,6 +85,7 @@ async def test_one_user_leaves_room_for_others(tmp_path):
         assert taken == [12, 3]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("crowd", "is_heavy"), [(3, True), (1, False)])
 async def test_one_sign_gives_early_answers_only_while_events_pile_up(
     tmp_path, monkeypatch, crowd, is_heavy

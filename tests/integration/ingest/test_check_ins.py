@@ -51,6 +51,7 @@ async def run_job(tmp_path, *options, status=0, **variables):
     return [line for line in done.stderr.splitlines() if line.startswith("aggregator exec:")]
 
 
+@pytest.mark.long
 async def test_each_run_checks_in_and_only_a_failed_one_is_an_error(tmp_path):
     async with ingesting(tmp_path) as node:
         found = collect(node)
@@ -122,6 +123,7 @@ async def test_run_goes_to_the_spool_if_the_node_cannot_store_it(tmp_path):
     assert len(os.listdir(tmp_path / "spool")) == 1
 
 
+@pytest.mark.long
 async def test_run_that_cannot_be_saved_gets_one_line(tmp_path):
     (tmp_path / "spool").touch()
     (line,) = await run_job(tmp_path, "--every=1m")

@@ -76,6 +76,7 @@ async def test_connection_continues_after_a_bad_record(tmp_path: Path) -> None:
         assert (await talker.answer())["ack"] == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("data", [b"\x00\x00", WHOLE[:4], WHOLE[:-3], b'{"message":"half'])
 async def test_an_unfinished_record_is_refused_and_counted(tmp_path: Path, data: bytes) -> None:
     async with ingesting(tmp_path) as node:
@@ -155,6 +156,7 @@ async def test_a_spool_with_every_bad_record_in_it_keeps_the_good_ones(tmp_path:
         assert sum(node.refused().values()) == len(bad)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [2**53, 2**63 - 1, 2**64 - 1, -1])
 async def test_a_spool_with_an_impossible_number_is_removed(tmp_path: Path, number: int) -> None:
     path = tmp_path / "spool" / f"{SESSION.hex()}.spool"
@@ -219,6 +221,7 @@ async def test_incomplete_frames_of_one_user_affect_no_other(
         assert (await quiet.answer())["ack"] == 1
 
 
+@pytest.mark.long
 async def test_unread_answers_use_bounded_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -355,6 +358,7 @@ async def test_a_large_sample_is_redacted_in_slices(
         assert b"hunter2" not in data
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["session", "last line", "closed early", "datagram", "spool"])
 async def test_a_record_with_long_messages_is_signed_in_slices_and_counts_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
@@ -366,10 +370,11 @@ async def test_a_record_with_long_messages_is_signed_in_slices_and_counts_once(
         "dropped": 3,
     }
     session = frame({"hello": 1, "session": SESSION}) + frame({"seq": 1, **record})
-    rounds: list[int] = []  # of the event loop, in which a message was read
+    rounds = []  # Each entry names the task that read a message, and how often that task had yielded before.
 
     def read_message(record: ErrorRecord, index: int) -> str:
-        rounds.append(trio.lowlevel.current_task()._schedule_points)  # pyright: ignore[reportPrivateUsage]
+        task = trio.lowlevel.current_task()
+        rounds.append((task, task._schedule_points))
         return record.message_of(index)
 
     monkeypatch.setattr(clock, "SECONDS", 0.0)
@@ -442,6 +447,7 @@ def test_memory_for_a_known_error_does_not_grow_with_its_texts() -> None:
     assert remembered(250) < remembered(1) + 100 * 2_000
 
 
+@pytest.mark.long
 def test_the_count_of_a_known_error_is_always_checked() -> None:
     repeats = KnownErrors()
 
@@ -591,6 +597,7 @@ async def test_user_who_fills_every_batch_does_not_starve_a_postponed_user(
         assert node.counted("records") < 300
 
 
+@pytest.mark.long
 async def test_quiet_user_is_answered_before_the_next_slow_record_of_another_user(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

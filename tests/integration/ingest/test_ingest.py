@@ -240,6 +240,7 @@ async def test_a_client_can_ask_for_signature_and_issue(tmp_path: Path) -> None:
         assert known["issue"] == f"issue of {known['signature'][:6]}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("version", "joiner", "is_confirmed"),
     [(2, "/", True), (1, " ", True), (1, "/", False), (3, " ", False), ("round", " ", False)],
@@ -360,6 +361,7 @@ def depth_of(value: object) -> int:
     return 1 + max(map(depth_of, children), default=0)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("pieces", [1, 2, 3, 5])
 async def test_a_line_that_is_too_long_ends_the_connection_however_it_was_sent(
     tmp_path: Path, pieces: int
@@ -568,6 +570,7 @@ async def test_settings_of_the_machine_leave_out_stack_trace_and_log_lines(tmp_p
         assert ([exception.frames for exception in record.exceptions], record.logs) == ([[]], ["last"])
 
 
+@pytest.mark.long
 async def test_samples_of_a_burst_are_kept_after_the_counting(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -688,6 +691,7 @@ async def test_a_client_that_does_not_finish_a_frame_is_disconnected(
         assert await quiet.answer() == {"ack": 1}
 
 
+@pytest.mark.long
 async def test_the_node_reads_no_more_from_a_client_that_does_not_read_its_answers(
     tmp_path: Path,
 ) -> None:
@@ -780,6 +784,7 @@ async def test_record_of_a_client_that_gave_up_on_a_suspended_node_counts_once(t
         assert node.counts() == {title(1): 2}
 
 
+@pytest.mark.long
 async def test_forgotten_errors_are_signed_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -43,6 +43,7 @@ def test_only_the_dedupe_of_javascript_marks_a_record(sdk, expected):
     assert read_event({"message": "failed", "sdk": sdk}).at_least is expected
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("line", "expected"),
     [

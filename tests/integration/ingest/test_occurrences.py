@@ -81,6 +81,7 @@ def invent(number, signature="s1", at=NOW, size=100):
     return Occurrence(heading, {}, [number], Random(number).randbytes(size))
 
 
+@pytest.mark.long
 async def test_error_keeps_a_thousand_while_there_is_space(tmp_path, monkeypatch):
     monkeypatch.setattr(occurrences, "LAST_SECONDS", 600)
     async with keeping(tmp_path) as shop:
@@ -109,6 +110,7 @@ async def test_records_with_long_logs_wait_compressed(tmp_path, monkeypatch):
         assert (await shop.open_newest()).record.logs == logs
 
 
+@pytest.mark.long
 async def test_error_keeps_only_a_hundred_in_a_full_file_and_the_list_has_pages(tmp_path):
     async with keeping(tmp_path) as shop:
         shop.set("[occurrences]\nsize = '1MiB'\n")
@@ -131,6 +133,7 @@ async def test_error_keeps_only_a_hundred_in_a_full_file_and_the_list_has_pages(
         assert (newest.kept, sum(shop.node.counts().values())) == (100, 150)
 
 
+@pytest.mark.long
 async def test_records_without_room_in_memory_are_only_counted(tmp_path, monkeypatch):
     monkeypatch.setattr(occurrences, "WAITING_BYTES", 100_000)
     async with keeping(tmp_path) as shop:
@@ -162,6 +165,7 @@ async def test_occurrence_is_found_by_its_ids_and_tags_but_not_by_a_secret(tmp_p
             assert not (await shop.list(text=text)).rows, text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("padding", [0, 200_000])
 async def test_request_is_kept_only_with_the_setting_and_never_in_the_record(tmp_path, padding):
     request = {
@@ -305,6 +309,7 @@ async def test_first_occurrence_of_a_release_stays_a_sample_while_the_old_one_go
     assert sorted(decode(record).release for _, record in samples) == ["1.0", "1.1"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("attach", "shown"),
     [

@@ -44,6 +44,7 @@ async def test_exceptions_count_once_and_everything_else_is_ignored(tmp_path, is
             assert node.counts() == {TITLE: 3}
 
 
+@pytest.mark.long
 @both
 async def test_log_records_of_level_error_count_once_with_or_without_an_exception(tmp_path, is_json):
     def log(text, **more):
@@ -76,6 +77,7 @@ async def test_log_records_of_level_error_count_once_with_or_without_an_exceptio
             }
 
 
+@pytest.mark.long
 @both
 async def test_exception_in_nested_spans_and_in_the_log_counts_once(tmp_path, is_json):
     async with sdk_port(tmp_path) as (node, http, key):

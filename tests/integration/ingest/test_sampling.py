@@ -76,6 +76,7 @@ def test_each_service_gets_half_of_the_remaining_space_every_day() -> None:
     assert kept("tests", records=2, day=1) > counts[0] // 2
 
 
+@pytest.mark.long
 def test_stack_trace_that_grows_counts_with_its_stored_size() -> None:
     wide = "\U00020000" * 256
     trace = f"a.BError: x\n\tat {wide}.{wide}({wide}:1)\nCaused by: a.BError\n\tat x\n"

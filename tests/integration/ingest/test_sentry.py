@@ -97,6 +97,7 @@ def event(message: str = "the shop is closed", id: str = ID) -> bytes:
     return b"{}\n" + item("event", payload, length=len(payload))
 
 
+@pytest.mark.long
 async def test_envelopes_of_all_sdks_are_counted(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         for path in sorted(ENVELOPES.iterdir()):
@@ -144,6 +145,7 @@ async def test_store_endpoint_takes_an_event_and_the_key_in_the_query(tmp_path: 
         assert shop.node.counting.ledger.services([signature]) == {"shop"}
 
 
+@pytest.mark.long
 async def test_event_that_is_sent_twice_counts_once(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         async with trio.open_nursery() as nursery:
@@ -206,6 +208,7 @@ async def test_event_that_was_not_stored_may_be_sent_again(tmp_path: Path) -> No
         assert list(shop.node.counts().values()) == [1]
 
 
+@pytest.mark.long
 async def test_other_items_are_ignored_however_large_they_are(tmp_path: Path) -> None:
     attachment = b"\n{}\n" * 500_000
     body = (
@@ -259,6 +262,7 @@ async def test_secrets_of_an_event_never_reach_the_disk(tmp_path: Path) -> None:
         assert text.encode() not in written
 
 
+@pytest.mark.long
 async def test_sample_of_a_large_event_is_its_stack(tmp_path: Path) -> None:
     payload = json.dumps({"message": "closed", "extra": {str(n): "x" * 1_000 for n in range(500)}})
     async with receiving(tmp_path) as shop:
@@ -269,12 +273,14 @@ async def test_sample_of_a_large_event_is_its_stack(tmp_path: Path) -> None:
         assert "extra" not in decode(sample).context
 
 
+@pytest.mark.long
 async def test_half_an_emoji_does_not_cost_an_event(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         assert (await shop.send(event("closed \ud83d"))).status_code == 200
         assert list(shop.node.counts()) == ["Error: closed ?"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("body", "headers", "status", "reason"),
     [
@@ -318,6 +324,7 @@ async def test_bombs_are_refused_before_they_fill_memory(
         assert "unpacked" in answer.json()["detail"]
 
 
+@pytest.mark.long
 async def test_brotli_without_output_is_refused_when_it_is_too_large(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -352,6 +359,7 @@ async def begin_request(shop: Shop, user: int) -> trio.SocketStream:
     return stream
 
 
+@pytest.mark.long
 @needs_root
 async def test_user_cannot_hide_an_event_by_sending_its_id_first(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop, await begin_request(shop, 2001) as victim:
@@ -402,6 +410,7 @@ async def test_many_connections_of_one_user_displace_none_of_another(tmp_path: P
             await stream.aclose()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "request_for_http_2",
     [
@@ -428,6 +437,7 @@ async def test_a_connection_gets_one_answer(tmp_path: Path) -> None:
         assert answers.count(b"HTTP/1.1 404") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("flooder", "header", "answers"),
     [(2002, b"", 3), (2002, b"Connection: close\r\n", 1), (0, b"", 1)],
@@ -596,6 +606,7 @@ async def test_a_user_with_small_events_never_waits_for_the_rest_of_another(
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_events_of_a_request_are_read_one_by_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -629,6 +640,7 @@ async def test_events_of_a_request_are_read_one_by_one(
     assert ("read", "decode") not in pairwise(work)
 
 
+@pytest.mark.long
 async def test_requests_that_fail_at_once_take_turns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -793,6 +805,7 @@ COSTLY = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", COSTLY)
 async def test_costly_headers_are_refused_before_they_are_parsed(tmp_path: Path, name: str) -> None:
     async with receiving(tmp_path) as shop:
@@ -804,6 +817,7 @@ async def test_costly_headers_are_refused_before_they_are_parsed(tmp_path: Path,
         assert (await shop.send(event(), Cookie="a=b; " * 1_000 + "c=d")).status_code == 200
 
 
+@pytest.mark.long
 async def test_user_gets_one_slice_in_a_round_whatever_the_number_of_connections_and_chunks(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -832,6 +846,7 @@ async def test_user_gets_one_slice_in_a_round_whatever_the_number_of_connections
             nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("rest", "statuses"),
     [

@@ -128,6 +128,7 @@ async def test_a_spool_stays_while_the_store_fails(tmp_path: Path) -> None:
         assert not path.exists()
 
 
+@pytest.mark.long
 async def test_a_large_spool_is_read_in_pieces(tmp_path: Path) -> None:
     spool(tmp_path, numbered([error(n % 7, logs=["x" * 900]) for n in range(2000)]))
     async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
@@ -170,6 +171,7 @@ def test_hard_links_take_no_places_from_the_files_of_their_owner(tmp_path: Path)
     assert spools.find_spools([real.parent])[user_behind(os.getuid())] == [real]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "data",
     [
@@ -209,6 +211,7 @@ async def test_a_spool_that_is_older_than_the_sessions_is_not_counted(tmp_path: 
         assert not path.exists()
 
 
+@pytest.mark.long
 async def test_users_take_turns_whatever_the_number_of_their_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -237,6 +240,7 @@ async def test_users_take_turns_whatever_the_number_of_their_files(
         assert opened.index(quiet.hex()) <= 1
 
 
+@pytest.mark.long
 async def test_other_names_in_the_directory_hide_no_spool(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -297,6 +301,7 @@ class NodeKilled(BaseException):
     """Ends the node in the middle of its work."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("end", [NodeKilled, RuntimeError])
 async def test_only_the_file_that_crashes_the_node_twice_is_set_aside(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: type[BaseException]
@@ -328,6 +333,7 @@ async def test_only_the_file_that_crashes_the_node_twice_is_set_aside(
         assert node.counts() == {title(1): 1, title(2): 1, "Error: poison": 1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("kills", "counts"), [(1, {title(1): 3}), (4, {title(1): 3}), (5, {})])
 async def test_a_file_is_read_again_unless_the_node_was_killed_five_times_while_reading_it(
     tmp_path, monkeypatch, kills, counts

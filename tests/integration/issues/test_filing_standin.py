@@ -55,6 +55,7 @@ async def test_bug_gets_one_issue_after_any_single_fault(world: World, place: tu
         await world.heal()
 
 
+@pytest.mark.long
 async def test_an_issue_that_no_list_shows_is_found_by_its_number(world: World) -> None:
     """The answer is lost, and the list stays stale for longer than every wait. Reading by number still works."""
     await world.fault("FLT-01", "POST", "*/issues")
@@ -66,6 +67,7 @@ async def test_an_issue_that_no_list_shows_is_found_by_its_number(world: World) 
     assert len(await world.asked("POST", f"/repos/{SHOP}/issues")) == 1
 
 
+@pytest.mark.long
 async def test_nodes_that_file_at_the_same_time_create_one_issue(world: World) -> None:
     processes = [started(world, node) for node in ("alice", "bob", "carol", "dave")]
     async with trio.open_nursery() as nursery:

@@ -131,6 +131,7 @@ async def test_a_pause_stops_a_run_that_has_begun(node: Node) -> None:
     assert node.github.virtual.calls.count("CreateIssue") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mute", "ends"),
     [
@@ -203,6 +204,7 @@ async def test_an_error_is_unfiled_only_while_it_is_due(node: Node) -> None:
     assert [each.group for each in node.service.unfiled] == [name(2)]
 
 
+@pytest.mark.long
 async def test_errors_beyond_the_share_of_a_run_wait_for_what_has_stopped_it(node: Node) -> None:
     node.see(*range(1, 61))  # a run takes up 50
     node.github.virtual.trouble = NotSent(Reason.GITHUB_AWAY)
@@ -285,6 +287,7 @@ async def test_other_tasks_run_while_many_errors_are_checked(
     assert turns > 2 * 64
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("ahead", [-3600.0, 3600.0], ids=["back", "ahead"])
 async def test_changed_clock_does_not_delay_a_bundle(
     node: Node, autojump_clock: trio.testing.MockClock, ahead: float
@@ -329,6 +332,7 @@ async def test_sample_of_the_lowest_user_is_preferred_even_if_another_node_has_i
     assert await node.service.read_sample(both) == decode(real)
 
 
+@pytest.mark.long
 async def test_bug_in_one_run_does_not_stop_the_next(
     node: Node, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:

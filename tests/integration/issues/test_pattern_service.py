@@ -131,6 +131,7 @@ async def test_start_merges_nothing_and_the_next_occurrence_joins_all_earlier_er
     assert node.rows() == [21]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_known", [True, False])
 @pytest.mark.parametrize("change", [("mute", "{}", FOREVER), ("suppress", "{} acme/inn", "NOT_PLANNED")])
 async def test_muted_or_declined_error_stays_apart_even_if_the_learner_hears_of_it_late(
@@ -232,6 +233,7 @@ async def test_one_service_cannot_use_up_the_patterns(monkeypatch):
     assert node.rows() == [11, 10] + [1] * 10
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 async def test_error_ends_in_one_pattern_at_most_whatever_the_nodes_learn_apart(seed):
     messages = [f"no room {room} for guest {guest}" for room in NAMES[:11] for guest in NAMES[20:31]]

@@ -218,6 +218,7 @@ async def test_comment_on_a_regression_has_the_facts_of_the_release_that_brought
     assert shop.state.shared.read(kinds.PROVENANCE, name(1), SHOP).commit == shop.new
 
 
+@pytest.mark.long
 async def test_issue_goes_to_the_first_owner_who_can_be_assigned_and_names_the_team(shop):
     for login in ("mara", "olaf"):
         await shop.world.token(login=login, permission="push")

@@ -108,6 +108,7 @@ async def assert_no_regression(node):
     assert not any(row["regression"] for row in await node.rows())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("regroup", TABLE)
 @pytest.mark.parametrize("decision", COLUMNS)
 async def test_decision_survives(node, regroup, decision):
@@ -126,6 +127,7 @@ async def test_decision_survives(node, regroup, decision):
     assert node.told.count("regression") == (is_back and regroup is not move)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("regroup", [merge, own_pattern, learned_pattern, outage])
 async def test_occurrences_under_a_rule_do_not_reopen_the_common_issue(node, regroup):
     records = await regroup(node, "rule")
@@ -139,6 +141,7 @@ async def test_occurrences_under_a_rule_do_not_reopen_the_common_issue(node, reg
     await assert_no_regression(node)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("decision", ["mute", "declined", "open"])
 async def test_error_stays_out_of_an_outage(node, decision):
     await node.send(*await outage(node, decision))
@@ -146,6 +149,7 @@ async def test_error_stays_out_of_an_outage(node, decision):
     assert [row["title"][-3:] for row in await node.rows() if not row["outage"]] == ["kim"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_pattern", [True, False])
 async def test_split_reopens_a_duplicate_without_a_regression(node, is_pattern):
     names = await node.send(*GUESTS[:2])
@@ -162,6 +166,7 @@ async def test_split_reopens_a_duplicate_without_a_regression(node, is_pattern):
     await assert_no_regression(node)
 
 
+@pytest.mark.long
 async def test_errors_with_closed_issues_begin_an_outage_and_return_only_if_they_outlast_it(node):
     for some in (CALLERS[:4], CALLERS[4:]):
         names = await node.send(*some)
@@ -181,6 +186,7 @@ async def test_errors_with_closed_issues_begin_an_outage_and_return_only_if_they
     assert node.told.count("regression") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("count", [1, 3])
 async def test_earlier_regression_is_not_sent_again_after_a_move(node, count):
     name = await begin(node, "resolved", {**GUESTS[0], "count": count})
@@ -204,6 +210,7 @@ async def test_operator_can_end_a_decision_after_a_move(node, decision, action):
     assert "new" in node.open()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("decision", ["open", "resolved"])
 async def test_new_repository_decides_the_state(node, decision):
     await node.send(*await move(node, decision), release="2.1")

@@ -59,6 +59,7 @@ async def test_an_older_issue_with_a_copy_of_our_text_and_label_is_ignored(
     assert "5,000" not in theirs["body"]
 
 
+@pytest.mark.long
 async def test_a_copy_that_was_reopened_or_moved_here_is_ignored(world: World) -> None:
     process = await copied(world, "mallory")
     await world.person("close", number=1, login="mallory")
@@ -76,6 +77,7 @@ async def test_a_copy_that_was_reopened_or_moved_here_is_ignored(world: World) -
     assert (await issue(world, moved["number"]))["comment_list"] == []
 
 
+@pytest.mark.long
 async def test_the_issue_that_the_claim_names_stays_open(world: World) -> None:
     process = await copied(world, "trent")
     await follows_ours(world, process)
@@ -95,6 +97,7 @@ class Watched:
         return await self.github.perform(call)
 
 
+@pytest.mark.long
 async def test_copy_is_not_mistaken_for_the_issue_with_a_lost_answer(world: World) -> None:
     process = started(world)
     process.github = cast("GitHub", Watched(world, process.github))
@@ -109,6 +112,7 @@ async def test_copy_is_not_mistaken_for_the_issue_with_a_lost_answer(world: Worl
     assert len(await world.issues()) == 2
 
 
+@pytest.mark.long
 async def test_issue_full_of_comments_by_strangers_delays_nothing(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -122,6 +126,7 @@ async def test_issue_full_of_comments_by_strangers_delays_nothing(
     assert (known.reason, new.reason) == (Reason.REOPENED, Reason.CREATED)
 
 
+@pytest.mark.long
 async def test_the_long_texts_of_strangers_are_not_kept(world: World) -> None:
     """A list of 2,500 long comments would use hundreds of megabytes."""
     github, text = world.github(), 60_000 * "\U0001f4a3"
@@ -133,6 +138,7 @@ async def test_the_long_texts_of_strangers_are_not_kept(world: World) -> None:
     assert max(map(len, (listed.body, newer.body, comment.body))) <= 500
 
 
+@pytest.mark.long
 async def test_a_stranger_cannot_silence_a_bug_by_closing_the_issue_that_ours_duplicates(
     world: World,
 ) -> None:
@@ -148,6 +154,7 @@ async def test_a_stranger_cannot_silence_a_bug_by_closing_the_issue_that_ours_du
     assert (await issue(world, 1))["comment_list"] == []
 
 
+@pytest.mark.long
 async def test_a_stranger_cannot_silence_a_bug_by_closing_that_issue_as_a_duplicate(
     world: World,
 ) -> None:
@@ -164,6 +171,7 @@ async def test_a_stranger_cannot_silence_a_bug_by_closing_that_issue_as_a_duplic
     assert (outcome.reason, outcome.number) == (Reason.REOPENED, 3)
 
 
+@pytest.mark.long
 async def test_a_stranger_cannot_mute_a_bug_through_another_issue_of_ours(world: World) -> None:
     await world.person("open", title="It breaks", body="Help!", login="mallory")
     process = started(world)
@@ -184,6 +192,7 @@ async def test_long_hidden_lines_of_strangers_are_not_kept(world: World) -> None
     assert len(listed.body) <= 2_000
 
 
+@pytest.mark.long
 async def test_issue_of_another_repository_that_got_the_name_is_left_alone(
     world: World,
 ) -> None:
@@ -199,6 +208,7 @@ async def test_issue_of_another_repository_that_got_the_name_is_left_alone(
     assert question["comment_list"] == []
 
 
+@pytest.mark.long
 async def test_issue_for_which_github_always_fails_delays_others_only_once(world: World) -> None:
     """Strangers can add so many long comments that GitHub's answer times out."""
     process = started(world)
@@ -209,6 +219,7 @@ async def test_issue_for_which_github_always_fails_delays_others_only_once(world
     assert reasons == [{Reason.GITHUB_AWAY}, {Reason.UPDATED, Reason.GITHUB_AWAY}]
 
 
+@pytest.mark.long
 async def test_duplicate_for_which_github_always_fails_delays_nothing(world: World) -> None:
     process = await copied(world, "trent")
     await world.fault("FLT-03", path="*/issues/1", times=1_000)
@@ -216,6 +227,7 @@ async def test_duplicate_for_which_github_always_fails_delays_nothing(world: Wor
     assert outcome.reason is Reason.CREATED
 
 
+@pytest.mark.long
 async def test_the_comments_of_an_issue_that_a_person_closed_as_a_duplicate_are_read_once(
     world: World,
 ) -> None:

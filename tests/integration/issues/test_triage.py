@@ -29,6 +29,7 @@ async def filer(tmp_path):
         yield made
 
 
+@pytest.mark.long
 async def test_triager_mutes_and_unmutes_and_gets_one_answer_each(filer):
     await filer.say(" /Mute \r\nWe know this one.")
     assert filer.mute == {"until": "forever"}
@@ -41,6 +42,7 @@ async def test_triager_mutes_and_unmutes_and_gets_one_answer_each(filer):
     assert len(await filer.answers()) == 2
 
 
+@pytest.mark.long
 async def test_mute_for_a_time_ends(filer):
     await filer.say("/mute 2h")
     assert filer.mute == {"until": "forever", "ends": pytest.approx(filer.clock.now() + 7200, abs=600)}
@@ -74,12 +76,14 @@ async def test_endless_mute_with_a_reason_wins_a_merge(filer):
     assert filer.mute == {"until": "forever", "reason": "by design"}
 
 
+@pytest.mark.long
 async def test_ambiguous_time_mutes_nothing_and_the_answer_says_why(filer):
     await filer.say("/mute 1M")
     assert filer.mute is None
     assert "ambiguous: it can mean minutes or months" in (await filer.answers())[0]
 
 
+@pytest.mark.long
 async def test_other_people_apps_and_quotes_have_no_effect(filer):
     await filer.say("/mute", login="reader", permission="pull")
     await filer.say("/mute", login="helper[bot]", permission="push")
@@ -116,6 +120,7 @@ async def test_unmute_reopens_a_declined_issue(filer):
     assert [each.value for each in filer.state.shared.decisions("suppress")] == [None]
 
 
+@pytest.mark.long
 async def test_filer_that_has_not_heard_of_a_command_does_not_repeat_it(filer):
     await filer.say("/mute")
     await filer.state.decide("obeyed", SHOP, None)
@@ -125,6 +130,7 @@ async def test_filer_that_has_not_heard_of_a_command_does_not_repeat_it(filer):
     assert (filer.mute, len(await filer.answers())) == (None, 1)
 
 
+@pytest.mark.long
 async def test_only_the_filer_reads_comments_and_no_news_cost_nothing(filer):
     filer.reason = Reason.NOT_ELECTED
     await filer.say("/mute")
@@ -197,11 +203,13 @@ def test_file_on_a_machine_is_found_in_the_repository_unless_it_is_in_doubt():
     assert {file: find_path(file, paths) for file in cases} == cases
 
 
+@pytest.mark.long
 async def test_history_names_the_author_of_a_comment(filer):
     await filer.say("/mute 1h")
     assert list(map(deed_text, deeds_of(filer.state.shared, [name(1)]))) == ["Muted for 1 hour by trent"]
 
 
+@pytest.mark.long
 async def test_poll_records_what_people_do_and_is_free_while_nothing_changes(filer):
     shared = filer.state.shared
     for action, closed in (("close", True), ("reopen", False)):
@@ -214,6 +222,7 @@ async def test_poll_records_what_people_do_and_is_free_while_nothing_changes(fil
     assert (await filer.world.asked("GET", "/issues"))[-1]["status"] == 304
 
 
+@pytest.mark.long
 async def test_occurrence_after_a_pause_or_in_a_further_release_makes_the_filer_look(filer, monkeypatch):
     start, looks = filer.clock.now(), []
     monkeypatch.setattr(filer.clock, "now", lambda: start + filer.clock.ahead)
@@ -228,6 +237,7 @@ async def test_occurrence_after_a_pause_or_in_a_further_release_makes_the_filer_
     assert looks == [0, 12, 18, 40]
 
 
+@pytest.mark.long
 async def test_filing_does_not_wait_for_the_changed_issues_and_outdates_their_list(filer, monkeypatch):
     github, lists = filer.issues.github.github, []
 

@@ -41,6 +41,7 @@ async def test_only_the_critical_error_is_filed_early(node, autojump_clock):
     assert node.open() == [1, 2]
 
 
+@pytest.mark.long
 async def test_critical_regression_is_reopened_early(node, autojump_clock):
     await node.hear("a", severity=CRITICAL)
     await trio.sleep(PROMISED)

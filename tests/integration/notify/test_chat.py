@@ -69,6 +69,7 @@ async def test_message_links_the_issue_and_names_service_release_and_machine(moc
     assert len(text) < 300
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("service", SERVICES)
 async def test_error_text_mentions_nobody_and_links_nothing(mock, service):
     [text] = await deliver(mock, service, issue_created(HOSTILE, "@here", "<!channel>", "<@U12>"))

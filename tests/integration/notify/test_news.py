@@ -251,6 +251,7 @@ async def test_environment_from_the_history_or_from_before_the_start_is_old(offi
     assert await office.look() == []
 
 
+@pytest.mark.long
 async def test_previews_make_few_events_and_leave_room_for_production(office):
     office.add_rule(environment="shop", chats=("pager",))
     told = []
@@ -312,6 +313,7 @@ async def test_each_outage_of_staging_is_one_message_and_holds_back_no_issue(off
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("closing", ["none", "recorded", "unnoticed"])
 async def test_returning_outage_is_one_event_and_renews_the_first_line(office, closing):
     office.strike(range(6))

@@ -153,6 +153,7 @@ async def test_a_lasting_fault_is_given_up(there: Hook) -> None:
     assert len(there.got) == 1 + len(delivery.PAUSES)
 
 
+@pytest.mark.long
 async def test_refusals_are_not_retried_and_redirects_not_followed(there: Hook) -> None:
     there.answer(403)
     assert await send(there) == "status 403"
@@ -170,6 +171,7 @@ async def test_a_webhook_that_never_answers_is_given_up(
     assert await send(there) == "no answer within 0.5 s"
 
 
+@pytest.mark.long
 async def test_error_messages_do_not_contain_the_address_of_a_webhook(there: Hook) -> None:
     wrong = f"http://[::1/{SECRET}", f"ftp://x/{SECRET}", f"https://hooks..example.org/{SECRET}"
     for address in (f"http://127.0.0.1:1/{SECRET}", *wrong):
@@ -369,6 +371,7 @@ async def test_user_with_two_ids_leaves_room_for_the_new_errors_of_others(
     assert name(100) in [event["group"] for event in there.got[0][1]["events"]]
 
 
+@pytest.mark.long
 async def test_a_restart_reports_nothing_twice(there: Hook, tmp_path: Path) -> None:
     for _ in range(2):
         async with machine(tmp_path, there.url) as made:
@@ -392,6 +395,7 @@ async def test_only_chosen_events_are_sent_and_a_reload_changes_them(
         assert not made.notifier.targets
 
 
+@pytest.mark.long
 async def test_if_the_webhook_fails_the_command_still_runs_and_both_are_counted(
     there: Hook, tmp_path: Path
 ) -> None:
@@ -408,6 +412,7 @@ async def test_if_the_webhook_fails_the_command_still_runs_and_both_are_counted(
     assert made.notifier.sent == {("command", "sent"): 1, ("webhook", "failed"): 1}
 
 
+@pytest.mark.long
 async def test_a_bug_in_notifications_does_not_stop_them(tmp_path: Path, there: Hook) -> None:
     with capture_logs() as events:
         async with machine(tmp_path, there.url) as made:

@@ -148,6 +148,7 @@ async def test_a_problem_with_token_or_repository_is_named(
     assert remedy in first.mend
 
 
+@pytest.mark.long
 async def test_with_every_permission_there_is_no_problem_and_nothing_is_written(tmp_path: Path) -> None:
     async with github_world() as world:
         client = world.github(await permissions()(world))
@@ -223,6 +224,7 @@ async def test_settings_of_pull_requests_without_an_effect_are_named(tmp_path: P
 # Clocks and other machines.
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("seconds", "direction"), [(0, ""), (300, "behind"), (-300, "ahead")])
 async def test_a_wrong_clock_is_found_with_that_of_github(
     tmp_path: Path, seconds: int, direction: str
@@ -361,6 +363,7 @@ def empty(path: Path) -> None:
     path.write_bytes(b"")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("change", "words", "remedy"),
     [

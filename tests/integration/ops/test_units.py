@@ -58,6 +58,7 @@ def installed(tmp_path: Path) -> Installed:
     return Installed(tmp_path / "root", program)
 
 
+@pytest.mark.long
 def test_destination_can_contain_a_space(tmp_path: Path):
     root = tmp_path / "a &root"
     environment = {"PATH": "/usr/bin:/bin", "DESTDIR": str(root)}
@@ -82,6 +83,7 @@ def seconds(text: str) -> float:
     return float(number) * {"s": 1, "min": 60}[unit]
 
 
+@pytest.mark.long
 @needs_systemd
 def test_systemd_accepts_the_system_units_without_warnings(installed: Installed):
     assert {each.name for each in installed.units} == {
@@ -100,6 +102,7 @@ def test_systemd_accepts_the_system_units_without_warnings(installed: Installed)
     assert (done.returncode, done.stderr) == (0, "")
 
 
+@pytest.mark.long
 @needs_systemd
 def test_systemd_accepts_the_user_units_without_warnings(installed: Installed, tmp_path: Path):
     units = sorted((installed.root / "etc/systemd/user").iterdir())
@@ -109,6 +112,7 @@ def test_systemd_accepts_the_user_units_without_warnings(installed: Installed, t
     assert (done.returncode, done.stderr) == (0, "")
 
 
+@pytest.mark.long
 @needs_systemd
 @pytest.mark.parametrize("name", ["error-aggregator.service", "error-aggregator-sandbox@.service"])
 def test_services_are_sandboxed(installed: Installed, name: str):
@@ -128,6 +132,7 @@ def test_services_are_sandboxed(installed: Installed, name: str):
     assert done.returncode == 0
 
 
+@pytest.mark.long
 def test_service_can_read_its_own_process_metrics(installed: Installed):
     """Prometheus' client needs the boot time for them. Without it, it exports no process metrics."""
     assert option(installed.service, "Service", "ProcSubset") == "all"
@@ -139,6 +144,7 @@ def create_users(installed: Installed, root: Path) -> None:
     subprocess.run(["systemd-sysusers", f"--root={root}", str(users)], check=True, capture_output=True)
 
 
+@pytest.mark.long
 @needs_systemd
 def test_systemd_creates_the_user(installed: Installed, tmp_path: Path):
     root = tmp_path / "machine"
@@ -148,6 +154,7 @@ def test_systemd_creates_the_user(installed: Installed, tmp_path: Path):
     )
 
 
+@pytest.mark.long
 @needs_systemd
 @needs_root
 def test_systemd_creates_the_directories(installed: Installed, tmp_path: Path):
@@ -175,6 +182,7 @@ def passwd(root: Path) -> str:
     return (root / "etc" / "passwd").read_text()
 
 
+@pytest.mark.long
 def test_units_contain_the_installed_path_of_the_program(installed: Installed):
     assert option(installed.service, "Service", "ExecStart") == f"{installed.bin} node"
     assert option(installed.service, "Service", "ExecReload") == f"{installed.bin} reload"

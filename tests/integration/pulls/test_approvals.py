@@ -79,6 +79,7 @@ async def test_approval_that_is_older_than_the_diff_does_not_count(node):
     assert len(await node.drafts()) == 1
 
 
+@pytest.mark.long
 async def test_lost_answer_repeats_neither_the_request_nor_the_run(node):
     await node.world.fault("FLT-03", "POST", "*/comments", when="after", status=502, times=1)
     await node.work(1)
@@ -99,6 +100,7 @@ async def test_damaged_change_is_made_again(node, length):
     assert (node.record().state, len(node.checked)) == ("draft", 2)
 
 
+@pytest.mark.long
 async def test_erase_removes_the_changes_of_its_errors(node):
     await node.work(1, 2)
     for scope, left in ((scope_of_error(name(3)), 2), (scope_of_error(name(1)), 1), (EVERYTHING, 0)):

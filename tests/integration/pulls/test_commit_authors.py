@@ -40,6 +40,7 @@ async def propose(world, github):
     return pull, await github.client.read(lambda g: get(g, f"{GIT}/commits/{sha}"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("login", "kind", "committer"),
     [
@@ -69,6 +70,7 @@ def test_enterprise_has_its_own_noreply_domain(url, host):
     assert find_noreply_domain(url) == f"users.noreply.{host}"
 
 
+@pytest.mark.long
 async def test_draft_becomes_ready_on_an_enterprise_server(world):
     github = connect(world, world.standin.token, TokenKind.CLASSIC, "/api/v3")
     pull, commit = await propose(world, github)
@@ -77,6 +79,7 @@ async def test_draft_becomes_ready_on_an_enterprise_server(world):
     assert commit["author"]["email"].endswith("@users.noreply.127.0.0.1")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "address", "is_own"),
     [("GitHub Enterprise", "robot", True), ("shop[bot]", "shop", True), ("Ann", "ann", False)],

@@ -98,6 +98,7 @@ async def test_old_merge_gets_no_comment_but_can_be_reverted(node):
     assert len(await node.drafts()) == 1
 
 
+@pytest.mark.long
 async def test_issue_of_a_person_gets_no_claim_but_can_be_reverted(node):
     await node.world.person("open")
     await node.act("comment", body="/fix")

@@ -42,6 +42,7 @@ async def test_hidden_and_changed_files_are_restored(world, tmp_path):
     ]
 
 
+@pytest.mark.long
 async def test_push_never_overwrites_a_file_that_the_fix_has_not_seen(world):
     github, path = world.github(), "tests/test_a.py"
     head = await github.perform(ReadHead(SHOP))
@@ -52,6 +53,7 @@ async def test_push_never_overwrites_a_file_that_the_fix_has_not_seen(world):
     assert await github.perform(replace(push, originals=((path, hash_blob(b"assert 1\n")),)))
 
 
+@pytest.mark.long
 async def test_check_base_of_0_2_still_compares_files(world):
     github, path = world.github(), "tests/test_a.py"
     sha = (await github.perform(ReadHead(SHOP))).sha
@@ -61,6 +63,7 @@ async def test_check_base_of_0_2_still_compares_files(world):
         await check_base(github, SHOP, sha, {path: ""})
 
 
+@pytest.mark.long
 async def test_push_stores_line_ends_as_git_would(world):
     github = world.github()
     head = await github.perform(ReadHead(SHOP))
@@ -77,6 +80,7 @@ async def test_push_stores_line_ends_as_git_would(world):
         }
 
 
+@pytest.mark.long
 async def test_archive_names_the_newest_version(world, tmp_path):
     github = world.github()
     head, url = await github.perform(ReadHead(SHOP)), (await github.readable(SHOP)).url

@@ -158,6 +158,7 @@ async def test_checks_can_be_read_with_every_kind_of_token(world: World) -> None
         assert sorted(found) == ["action_required", *hidden, "pending", "success"]
 
 
+@pytest.mark.long
 async def test_draft_becomes_ready_for_review(world: World) -> None:
     process, github = started(world), world.github()
     record = await propose_once(world, process, RetryState(), 1)
@@ -168,6 +169,7 @@ async def test_draft_becomes_ready_for_review(world: World) -> None:
     assert not (await github.perform(ReadPull(SHOP, record.number))).draft
 
 
+@pytest.mark.long
 async def test_files_of_a_commit_are_downloaded_without_the_token(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -197,6 +199,7 @@ async def test_copilot_counts_as_assigned_only_if_github_shows_it(world: World) 
     assert (await world.issues())[0]["assignees"] == []
 
 
+@pytest.mark.long
 async def test_pull_request_of_copilot_is_known_by_its_author_and_its_issue(world: World) -> None:
     github = world.github()
     await push(github, await github.perform(ReadHead(SHOP)))
@@ -210,6 +213,7 @@ async def test_pull_request_of_copilot_is_known_by_its_author_and_its_issue(worl
         await world.person("close", number=made["number"])
 
 
+@pytest.mark.long
 async def test_commits_of_people_do_not_count_as_ours(world: World) -> None:
     github, branch = world.github(), "error-aggregator/fix/x"
     head = await github.perform(ReadHead(SHOP))
@@ -221,6 +225,7 @@ async def test_commits_of_people_do_not_count_as_ours(world: World) -> None:
     assert await github.perform(ListFiles(SHOP, number)) == ("run.sh",)
 
 
+@pytest.mark.long
 async def test_label_can_be_removed_twice(world: World) -> None:
     github, number = world.github(), (await world.person("open"))["number"]
     await github.perform(AddLabels(SHOP, number, ("stays", "goes")))

@@ -243,6 +243,7 @@ async def test_closed_and_muted_errors_get_no_pull_request(node: Repairing) -> N
     assert node.states(1, 2, 3) == ["", "", "draft"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("error", [Trouble("no sandbox"), OSError("disk full"), KeyError("bug")])
 async def test_node_survives_a_broken_check_and_tries_again_after_a_reset(
     node: Repairing, error: Exception
@@ -261,6 +262,7 @@ async def test_node_survives_a_broken_check_and_tries_again_after_a_reset(
     assert node.states(1) == ["draft"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("result", "reason"), [("success", Reason.PULL_READY), ("failure", Reason.PULL_FAILED)]
 )
@@ -311,6 +313,7 @@ async def test_copilot_gets_one_issue_at_a_time(node: Repairing) -> None:
     assert (node.states(1, 2), node.hub.assigned) == (["merged", "assigned"], {1, 2})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("accepted", "says"), [(True, "within an hour"), (False, "did not assign")])
 async def test_issue_says_so_if_copilot_does_not_start(
     node: Repairing, accepted: bool, says: str
@@ -327,6 +330,7 @@ async def test_issue_says_so_if_copilot_does_not_start(
     assert (node.states(1, 2), node.hub.assigned) == (["refused", "none"], set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("first", "second"), [(1, 2), (2, 1)])
 async def test_rejected_fix_does_not_come_back_for_a_merged_error(
     node: Repairing, first: int, second: int
@@ -370,6 +374,7 @@ async def test_copilot_does_not_get_an_error_whose_draft_was_not_recorded(node: 
     assert (node.states(1), node.hub.assigned) == (["draft"], set())
 
 
+@pytest.mark.long
 async def test_node_gives_up_if_github_refuses_a_further_attempt(node: Repairing) -> None:
     await node.work(1)
     (pull,) = node.hub.pulls.values()
@@ -525,6 +530,7 @@ async def test_pull_requests_count_for_the_limit_after_others_pushed_them_off_th
     assert node.record(1) is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_ours", [True, False])
 async def test_unrecorded_pull_request_is_followed_only_if_no_stranger_opened_it(
     node: Repairing, is_ours: bool
@@ -552,6 +558,7 @@ async def test_merged_fix_excuses_old_releases_only_if_one_user_reported_the_err
     assert (record.state, record.releases) == ("merged", excused)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("loses", [None, CreatePull])
 async def test_rejected_fix_needs_an_approval_to_come_back_for_another_error(
     node: Repairing, loses: type | None
@@ -578,6 +585,7 @@ async def test_rejected_fix_does_not_hold_back_another_fix_of_the_same_file(node
     assert node.states(1, 2) == ["rejected", "draft"]
 
 
+@pytest.mark.long
 async def test_issue_says_once_that_its_fix_waits_for_other_pull_requests(node: Repairing) -> None:
     await node.work(1, 2, 3)
     node.hub.change(*node.hub.pulls, merged=True, open=False)
@@ -585,6 +593,7 @@ async def test_issue_says_once_that_its_fix_waits_for_other_pull_requests(node: 
     assert (node.states(1, 2, 3), len(node.comments(3))) == (["merged", "draft", "waiting"], 1)
 
 
+@pytest.mark.long
 async def test_flood_of_one_user_holds_back_only_the_fixes_of_that_user(node: Repairing) -> None:
     node.see(1, 3, user=7)
     node.see(2, user=8)

@@ -49,6 +49,7 @@ async def test_run_that_did_no_work_hides_no_earlier_one(node, kind):
         assert await read_results(github) == [result], conclusion
 
 
+@pytest.mark.long
 async def test_green_run_that_skips_the_failed_job_hides_nothing(node):
     for conclusion, job, result in (
         ("failure", {"name": "test (3.12)"}, "failure"),
@@ -59,6 +60,7 @@ async def test_green_run_that_skips_the_failed_job_hides_nothing(node):
         assert await read_results(node.world.github()) == [result]
 
 
+@pytest.mark.long
 async def test_cancelled_attempt_hides_no_failed_one(node):
     run = await node.world.control("POST", "/runs", conclusion="failure")
     github = node.world.github()
@@ -68,6 +70,7 @@ async def test_cancelled_attempt_hides_no_failed_one(node):
         assert await read_results(github) == [result]
 
 
+@pytest.mark.long
 async def test_token_is_not_refused_again_at_every_poll(node):
     github = node.world.github(
         await node.world.token(login="fleet-bot", kind="fine-grained", permissions={"contents": "read"})
@@ -78,6 +81,7 @@ async def test_token_is_not_refused_again_at_every_poll(node):
         assert len(await node.world.asked("GET", "/check-runs")) == requests
 
 
+@pytest.mark.long
 async def test_review_has_its_own_inline_comments_and_can_be_dismissed(node):
     number, sha = await node.open_pull("fleet-bot")
     github, path = node.world.github(), f"pulls/{number}/reviews"

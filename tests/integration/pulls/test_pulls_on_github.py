@@ -86,6 +86,7 @@ async def complaints(node, token=None):
     }
 
 
+@pytest.mark.long
 async def test_doctor_tests_each_permission_of_pull_requests(node):
     assert await complaints(node) == {}
     assert await complaints(node, await narrow_token(node, pull_requests="read")) == {
@@ -105,6 +106,7 @@ async def test_repository_without_pull_requests_costs_no_run(node):
     assert node.record().state == "draft"
 
 
+@pytest.mark.long
 async def test_commit_of_an_app_is_signed_and_found_again(node):
     app = node.world.github(await node.world.token(kind="installation"))
     base = (await app.perform(ReadHead(SHOP))).sha

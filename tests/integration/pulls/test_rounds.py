@@ -195,6 +195,7 @@ async def test_round_keeps_the_commits_of_people_and_of_the_base_branch(node, mo
     assert {path: await node.read(path, "main") for path in wanted} == wanted
 
 
+@pytest.mark.long
 async def test_second_round_on_a_moved_base_survives_a_rebase(node):
     await node.push({"new.py": "new\n"}, "main")
     assert "after a merge of the base branch" in await node.ask("/fix use a loop")

@@ -357,6 +357,7 @@ async def test_program_in_the_sandbox_finds_no_secret(
     }
 
 
+@pytest.mark.long
 async def test_no_process_of_the_sandbox_has_the_environment_of_the_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -375,6 +376,7 @@ async def test_no_process_of_the_sandbox_has_the_environment_of_the_node(
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_cancelled_check_leaves_no_process(tmp_path: Path) -> None:
     """Not even one that leaves its group and ignores signals."""
     archive = repository(tmp_path)

@@ -96,6 +96,7 @@ async def test_red_drafts_that_people_merge_unchanged_do_not_stop_their_fixer(ba
     assert bool(why_off("engine", bare.state.shared)) is is_off
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("text", "expected"),
     [

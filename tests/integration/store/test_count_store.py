@@ -138,6 +138,7 @@ async def test_counts_older_than_the_lookback_are_in_the_history_after_a_restart
         assert await store.read(lambda db: list(read_pages(db))) == []
 
 
+@pytest.mark.long
 async def test_thousands_of_errors_leave_the_lookback_without_delaying_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -238,6 +239,7 @@ async def test_pages_of_others_are_merged_once_and_kept(tmp_path: Path) -> None:
         assert total(counts) == 4
 
 
+@pytest.mark.long
 async def test_counting_and_expiring_at_once_add_up(tmp_path: Path) -> None:
     clock = FakeClock()
     async with counting_in(tmp_path, clock) as (counts, _):

@@ -73,6 +73,7 @@ async def test_a_long_life_is_exact_and_bounded(tmp_path: Path, days: int) -> No
             assert max(sizes[33:]) <= 1.05 * sizes[32], sizes
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", [-3 * HOUR, 5 * HOUR])
 async def test_clock_changes_lose_no_count(tmp_path: Path, step: int) -> None:
     clock = FakeClock()

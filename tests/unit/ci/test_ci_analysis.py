@@ -123,6 +123,7 @@ def test_reason_is_not_the_last_error(category, output):
     assert found.category == category
 
 
+@pytest.mark.long
 def test_encoding_and_pieces_do_not_matter():
     log = BEFORE + step("jest", "x" * 200_000 + "\n10%\r90%\n" + recorded("jest")) + AFTER
     expected = analyze(log)

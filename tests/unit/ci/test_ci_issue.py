@@ -118,6 +118,7 @@ def test_error_that_a_rerun_showed_flaky_gets_comments(flaky_by):
     assert story.shows() == (True, True, 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("flaky_by", ["returns", "rerun"])
 @pytest.mark.parametrize("before", ["frequent", "flaky", "fixed"])
 def test_flaky_error_that_breaks_is_announced_once_and_closes_on_green(before, flaky_by):

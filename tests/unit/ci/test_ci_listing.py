@@ -133,6 +133,7 @@ def test_poll_reads_only_as_deep_as_there_are_new_runs(ci):
         assert (ci.poll(), ci.sizes) == ([], sizes)
 
 
+@pytest.mark.long
 def test_sweeps_find_reruns_and_end_where_github_allows_none(ci):
     ci.skips = True
     ci.add(times=1000, apart=DAY // 8)
@@ -147,6 +148,7 @@ def test_sweeps_find_reruns_and_end_where_github_allows_none(ci):
     assert (ci.poll(), sum(ci.sizes)) == ([780], 300)
 
 
+@pytest.mark.long
 @with_and_without_restart
 def test_first_poll_takes_in_what_it_got_and_the_rest_later(ci, restart):
     nightly, slow, _ = ci.add("failure", "nightly.yml"), ci.add("", "slow.yml"), ci.add("failure")
@@ -160,6 +162,7 @@ def test_first_poll_takes_in_what_it_got_and_the_rest_later(ci, restart):
     assert len(ci.watch.tracker.summaries) == 4
 
 
+@pytest.mark.long
 @with_and_without_restart
 def test_sweep_with_a_failing_page_hides_and_loses_nothing(ci, restart):
     ci.skips = True
@@ -175,6 +178,7 @@ def test_sweep_with_a_failing_page_hides_and_loses_nothing(ci, restart):
     assert ci.poll(SWEEP_EVERY) == []
 
 
+@pytest.mark.long
 @with_and_without_restart
 def test_backlog_behind_a_failing_page_counts_once_and_leaves_no_repaired_error_open(ci, restart):
     ci.add()
@@ -191,6 +195,7 @@ def test_backlog_behind_a_failing_page_counts_once_and_leaves_no_repaired_error_
     assert (ci.poll(), ci.sizes, ci.has_failed) == ([], [25], False)
 
 
+@pytest.mark.long
 def test_old_runs_behind_a_failing_page_do_not_end_a_newer_failure(ci):
     ci.poll()
     ci.add("failure", times=4)
@@ -201,6 +206,7 @@ def test_old_runs_behind_a_failing_page_do_not_end_a_newer_failure(ci):
     assert (ci.poll(), ci.phases()) == ([1, 2, 3, 4], ["broken"])
 
 
+@pytest.mark.long
 def test_slow_sweep_is_spread_over_polls_that_find_new_failures(ci):
     old, ci.seconds = ci.add("failure", "nightly.yml"), 30
     ci.add(times=500)

@@ -29,6 +29,7 @@ def test_first_key_line_is_decisive(name):
     assert found.key_lines[0].text in found.excerpt
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("frames", [3, 30, 700])
 def test_reason_of_unittest_is_found_below_a_long_traceback(frames):
     stack = "Traceback (most recent call last):\n" + '  File "m.py", line 3, in go\n    go()\n' * frames

@@ -219,6 +219,7 @@ def source_of(log):
     return found and found.source
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("host", OUTPUTS)
 def test_only_a_host_that_ended_the_step_is_a_reason(host):
     wrong = []

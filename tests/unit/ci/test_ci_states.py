@@ -136,6 +136,7 @@ def groups(*logs, job="test", known=None, **fields):
 REFUSED = "ConnectionRefusedError: [Errno 111] Connection refused"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("one", "other", "same"),
     [
@@ -165,6 +166,7 @@ def test_failures_are_grouped_by_test_or_key_line(one, other, same):
     assert (groups(one, job="test (3.11)") == groups(other, job="test (3.12)", name="Renamed")) is same
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("output", "one", "other", "same"),
     [

@@ -31,6 +31,7 @@ def without_marks(body):
     return re.sub(r" <!-- ci-advice -->|<!-- ci-title \w+ -->", "", body)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("old", [TEST, TYPES, SCRIPT, None])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
 def test_body_with_a_newer_failure_is_like_a_new_one(old, end):

@@ -65,6 +65,7 @@ def test_title_names_a_test_once():
     assert title == "m.Cart.test_a failed: OSError: no scale"
 
 
+@pytest.mark.long
 def test_any_title_fits_and_mentions_nobody():
     chance = random.Random(1)
     words = [*" ".join([*LINES, *LONG]).split(), "购物车" * 30, "@jane", "#12", "\n", ":\n", "x" * 300]

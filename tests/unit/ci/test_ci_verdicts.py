@@ -146,6 +146,7 @@ LATER_RUNS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", LATER_RUNS)
 def test_only_the_same_step_of_the_same_task_proves_anything(ci, name):
     red, later, fields, phase = LATER_RUNS[name]
@@ -225,6 +226,7 @@ def test_other_returns_are_not_flaky(ci, red, days):
         ci.play(at=turn * days * DAY + 500)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("reason", "commits"), [(SLOW.replace("5", "30"), 10), (MISSING, 2)])
 def test_flaky_test_breaks_is_fixed_and_stays_known_as_flaky(shaky, reason, commits):
     for _ in range(commits - 1):
@@ -244,6 +246,7 @@ def test_reason_that_came_and_went_is_known(shaky):
     assert flaky.end_if_quiet(shaky.error, START + 9 * DAY).is_open  # it may be broken
 
 
+@pytest.mark.long
 def test_flaky_test_neither_joins_a_break_nor_breaks_beside_it(shaky):
     for _ in range(12):
         assert shaky.play(failing(a=SLOW, b=WRONG, c=WRONG)) == {"a": "frequent", "b c": "broken"}
@@ -258,6 +261,7 @@ def test_failure_beside_another_test_counts_towards_flaky(ci):
     assert ci.play(failing(b=WRONG, z=SLOW)) == {"a z": "fixed", "z": "frequent", "b": "broken"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reason", [SLOW, WRONG])
 @pytest.mark.parametrize("tests", ["ab", "abcdefg"])
 def test_tests_that_always_flake_together_keep_one_error(ci, tests, reason):

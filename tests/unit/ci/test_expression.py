@@ -10,6 +10,7 @@ from aggregator.ci.logs.expression import Expression
 from aggregator.ci.logs.patterns import read_patterns
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cpu_time", [None, time.thread_time])
 def test_expression_is_disabled_after_a_slow_search(cpu_time):
     expression = Expression(r"(a|aa)+$", cpu_time)

@@ -56,6 +56,7 @@ def total(records: list[Capture]) -> Counter[str]:
 steps = st.lists(st.tuples(st.text("abc", max_size=6), st.floats(0, 100), st.booleans()), max_size=30)
 
 
+@pytest.mark.long
 @given(steps)
 def test_every_error_is_sent_once_and_new_ones_immediately(steps: list[tuple[str, float, bool]]) -> None:
     program, now, reported, taken = Program(), 0.0, list[str](), list[Capture]()
@@ -83,6 +84,7 @@ def test_an_equal_error_is_added_to_the_record_that_waits() -> None:
     assert (record.id, record.count, record.time, other.count) == (first, 5, 3.0, 1)
 
 
+@pytest.mark.long
 def test_in_a_storm_errors_from_the_same_lines_share_a_record() -> None:
     program = Program()
     for number in range(100_000):
@@ -122,6 +124,7 @@ def test_a_full_queue_drops_new_errors_but_not_repeats_or_the_last_error(
     assert [bool(program.report(f"place{number}")) for number in range(6)] == [True] * 4 + [False] * 2
 
 
+@pytest.mark.long
 def test_long_storm_during_an_outage_becomes_few_records() -> None:
     program, taken = Program(), list[Capture]()
     for second in range(3_600):

@@ -167,6 +167,7 @@ def test_variables_before_a_killed_command_are_not_its_name(value: str):
     assert describe("job.sh", 137, [line])[1].startswith("pg_dump was killed")
 
 
+@pytest.mark.long
 def test_the_stack_traces_of_all_languages_are_sent():
     texts = re.split("^####.*\n####.*\n", TRACEBACKS.read_text(), flags=re.MULTILINE)[1:]
     for text in texts:

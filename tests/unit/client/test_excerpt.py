@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from aggregator import limits
 from aggregator.client.excerpt import Excerpts
 from aggregator.issues.text.render import LOG_BYTES
@@ -36,6 +38,7 @@ def test_long_own_line_leaves_room_for_the_next():
     assert text.endswith("…\n\tin the hopper")
 
 
+@pytest.mark.long
 def test_no_cut_leaves_half_a_secret():
     for length in (*range(460, 500, 5), *range(1_960, 2_000, 5), *range(9_960, 10_000, 5), 65_520):
         line = f"{'.' * length}{TOKEN}{'.' * 2_000}"[:65_530]

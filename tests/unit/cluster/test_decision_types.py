@@ -58,6 +58,7 @@ def test_mute_keeps_the_fields_of_a_later_version():
     assert holding(("mute", "g", mute)).read(kinds.MUTE, "g") == mute
 
 
+@pytest.mark.long
 def test_source_names_no_kind_by_text():
     by_text = re.compile(r'(?:\.value|\.decisions?|\.kept|\.derived|\bdecide|Decision)\(\s*"[\w-]+"')
     for path in (*ROOT.glob("aggregator/**/*.py"), *ROOT.glob("node/**/*.py")):

@@ -80,6 +80,7 @@ def test_new_error_leads_the_one_message_of_a_turn_and_sync_gets_all_pages() -> 
     assert machine.budget.is_idle
 
 
+@pytest.mark.long
 def test_few_machines_take_an_extra_turn_for_an_error_that_all_get_at_once() -> None:
     machines = [after_turn(str(number)) for number in range(LARGE)]
     for machine in machines:

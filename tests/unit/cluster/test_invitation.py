@@ -39,6 +39,7 @@ def test_line_breaks_and_spaces_are_ignored() -> None:
     assert parse(f"  {broken}\r\n") == token()
 
 
+@pytest.mark.long
 @given(st.integers(0, len(LINE) - 1), st.characters(codec="ascii", categories=("L", "N", "P")))
 def test_invitation_with_a_changed_character_is_refused(place: int, other: str) -> None:
     try:
@@ -48,12 +49,14 @@ def test_invitation_with_a_changed_character_is_refused(place: int, other: str) 
         assert other != LINE[place]
 
 
+@pytest.mark.long
 @given(st.integers(0, len(LINE) - 1), st.integers(1, 200))
 def test_shortened_invitation_is_refused(place: int, length: int) -> None:
     with pytest.raises(BadToken):
         parse(LINE[:place] + LINE[place + length :])
 
 
+@pytest.mark.long
 @given(st.text(max_size=300))
 def test_other_text_is_refused_with_a_reason(text: str) -> None:
     for each in (text, PREFIX + text):
@@ -122,6 +125,7 @@ def test_only_an_unlimited_invitation_has_the_second_form() -> None:
     assert line(token(invitation=invitation(uses=1_000))).startswith("ea1_")
 
 
+@pytest.mark.long
 def test_damaged_unlimited_invitation_is_refused() -> None:
     text = line(OPEN)
     for place in range(4, len(text) - 1):

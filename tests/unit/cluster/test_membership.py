@@ -3,6 +3,7 @@
 import random
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -45,6 +46,7 @@ def test_node_with_a_valid_chain_is_a_member() -> None:
     assert made.member(peer("alice")) == member("alice")
 
 
+@pytest.mark.long
 @given(st.integers(0, len(ENCODED) - 1), st.integers(1, 255))
 def test_no_byte_of_a_chain_can_be_changed(place: int, change: int) -> None:
     data = bytearray(ENCODED)
@@ -112,6 +114,7 @@ def standing(made: Roster) -> list[object]:
     return [(made.why_not(peer(each)), made.counts_until(peer(each))) for each in PEOPLE]
 
 
+@pytest.mark.long
 @given(chains, banned, st.randoms(use_true_random=False))
 def test_the_order_of_chains_and_bans_does_not_matter(
     some: list[Member], bans: dict[str, float], shuffler: random.Random
@@ -126,12 +129,14 @@ def test_the_order_of_chains_and_bans_does_not_matter(
     assert standing(believed(*some, bans=bans)) == standing(other)
 
 
+@pytest.mark.long
 @given(chains, st.builds(unsigned, st.sampled_from(PEOPLE), st.just(NOW), st.sampled_from(PEOPLE)))
 def test_additional_chain_ends_no_membership(some: list[Member], one_more: Member) -> None:
     before = {name for name in PEOPLE if believed(*some).why_not(peer(name)) is None}
     assert before <= {name for name in PEOPLE if believed(*some, one_more).why_not(peer(name)) is None}
 
 
+@pytest.mark.long
 @given(chains)
 def test_chain_of_a_member_is_accepted_by_a_node_without_other_members(some: list[Member]) -> None:
     made = believed(*some)

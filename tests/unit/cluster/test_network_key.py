@@ -1,6 +1,7 @@
 """Network keys: signed by the fleet key, merged in any order, each used from its start."""
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -15,6 +16,7 @@ FIRST, SECOND, TWIN, THIRD = (
 ENCODED = msgspec.msgpack.encode(FIRST)
 
 
+@pytest.mark.long
 @given(st.integers(0, len(ENCODED) - 1), st.integers(1, 255))
 def test_no_byte_of_a_key_can_be_changed(place: int, change: int) -> None:
     assert FIRST.is_genuine(FLEET.public, verify_key)
@@ -31,6 +33,7 @@ def test_no_byte_of_a_key_can_be_changed(place: int, change: int) -> None:
 some_keys = st.lists(st.sampled_from([FIRST, SECOND, TWIN, THIRD]))
 
 
+@pytest.mark.long
 @given(some_keys, some_keys)
 def test_the_order_of_merging_does_not_matter(one: list[NetworkKey], two: list[NetworkKey]) -> None:
     both = merge_keys(one, two)

@@ -3,6 +3,7 @@
 import pickle
 
 import msgspec
+import pytest
 
 from aggregator.cluster.messages import Presence, decode
 from aggregator.cluster.outbox import Outbox
@@ -34,6 +35,7 @@ def test_presence_is_sent_more_often_only_with_a_short_takeover_age() -> None:
         ]
 
 
+@pytest.mark.long
 def test_former_machines_are_forgotten() -> None:
     peers = Peers()
     for number in range(3 * ABSENT):

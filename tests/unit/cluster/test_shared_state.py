@@ -46,6 +46,7 @@ registers = st.builds(
 entries = st.lists(st.one_of(st.tuples(keys, facts), registers), max_size=12)
 
 
+@pytest.mark.long
 @given(facts, facts, facts)
 def test_facts_can_be_merged_in_any_order_and_repeatedly(a: Fact, b: Fact, c: Fact) -> None:
     assert join(a, b) == join(b, a)
@@ -54,6 +55,7 @@ def test_facts_can_be_merged_in_any_order_and_repeatedly(a: Fact, b: Fact, c: Fa
     assert join(a, join(a, b)) == join(a, b)
 
 
+@pytest.mark.long
 @given(facts, facts)
 def test_a_fact_only_rises_and_the_lower_number_wins(a: Fact, b: Fact) -> None:
     both = join(a, b)
@@ -97,6 +99,7 @@ def test_put_returns_whether_anything_changed(some: list[Any]) -> None:
         assert put(shared, [each]) == [False]
 
 
+@pytest.mark.long
 @given(entries, st.sampled_from(["mute", "merge"]))
 def test_a_new_decision_replaces_all_earlier_ones(some: list[Any], kind: str) -> None:
     shared = SharedState()
@@ -117,6 +120,7 @@ def test_groups_with_new_decisions_are_named_once() -> None:
     assert shared.take_changed() == set()
 
 
+@pytest.mark.long
 @given(st.lists(st.tuples(st.integers(1, 6), st.integers(1, 6), st.booleans()), max_size=8))
 def test_merged_groups_share_the_smallest_name(
     merges: list[tuple[int, int, bool]],
@@ -201,6 +205,7 @@ def test_a_fact_out_of_range_is_refused_when_it_is_read() -> None:
             msgspec.msgpack.decode(msgspec.msgpack.encode(each), type=tuple[FactKey, Fact])
 
 
+@pytest.mark.long
 @given(keys, facts)
 def test_every_fact_can_be_encoded_and_decoded(key: FactKey, fact: Fact) -> None:
     wire = msgspec.msgpack.encode((key, fact))

@@ -136,6 +136,7 @@ def test_after_each_pulled_once_both_have_the_same_state(left: object, right: ob
     }
 
 
+@pytest.mark.long
 @given(some_pages, st.integers(0, 10), st.integers(0, 10))
 def test_pages_below_a_horizon_are_neither_requested_nor_sent(
     some: list[Page], mine: int, theirs: int
@@ -162,6 +163,7 @@ def test_equal_nodes_exchange_only_one_request() -> None:
         steps.send(reply)
 
 
+@pytest.mark.long
 def test_many_pages_are_fetched_in_several_answers() -> None:
     a, b = Side(), Side()
     big = [tally(n, title="x" * 100) for n in range(64)]
@@ -170,6 +172,7 @@ def test_many_pages_are_fetched_in_several_answers() -> None:
     assert len(pages_of(a)) == 100
 
 
+@pytest.mark.long
 def test_size_of_a_pull_is_limited_and_the_next_one_continues() -> None:
     a, b = Side(), Side()
     b.take([page(ALICE, w, n, 1, 1) for w in range(10) for n in range(128)])
@@ -200,6 +203,7 @@ def test_page_that_was_not_requested_is_ignored() -> None:
         steps.send(PageMessage([page(ALICE, 9, 0, 1, 1)]))
 
 
+@pytest.mark.long
 def test_a_state_larger_than_an_answer_arrives_whole() -> None:
     a, b = Side(), Side()
     for n in range(5_000):

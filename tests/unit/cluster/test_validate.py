@@ -1,6 +1,7 @@
 """Which pages and decisions of other nodes a node accepts."""
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -52,6 +53,7 @@ def test_windows_before_a_ban_still_count() -> None:
 GOOD = page("alice")
 
 
+@pytest.mark.long
 @given(st.integers(0, 10_000), st.integers(0, 255))
 def test_no_altered_byte_is_accepted(place: int, value: int) -> None:
     data = bytearray(msgspec.msgpack.encode(GOOD))

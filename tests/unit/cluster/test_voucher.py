@@ -30,6 +30,7 @@ async def test_members_that_do_not_tell_their_depth_rank_as_usual_ones() -> None
     assert ranked == ["first", "old", "usual", "frozen", "odd", "deep"]
 
 
+@pytest.mark.long
 def test_fleet_that_hands_on_its_key_outlives_the_longest_chain(tmp_path: Path) -> None:
     save_identity(tmp_path / KEY_NAME, FLEET)
     unlimited, voucher = invitation(uses=UNLIMITED), replica("alice", member("alice"))
@@ -50,6 +51,7 @@ def test_fleet_that_hands_on_its_key_outlives_the_longest_chain(tmp_path: Path) 
         assert len(voucher.roster.path(voucher.peer)) == 1
 
 
+@pytest.mark.long
 def test_uses_are_at_most_1000_or_unlimited() -> None:
     parser = make_parser()
     for given, uses in (("1000", 1_000), ("unlimited", UNLIMITED), (str(2**31), UNLIMITED)):

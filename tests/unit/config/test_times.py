@@ -112,6 +112,7 @@ def test_doubtful_time_is_refused_with_its_cause(problem, texts):
             read_mute(text, NOW)
 
 
+@pytest.mark.long
 @given(
     st.lists(st.sampled_from(["0001-01-01", "dec", "pm", "until", *" 019:+-,.TMh\n\u0663"])).map("".join)
 )

@@ -41,6 +41,7 @@ def forms(numbers, units, gaps, joints):
             yield joint.join([f"1{name}"] * 6), sum([seconds] * 6)
 
 
+@pytest.mark.long
 def test_settings_options_and_searches_keep_their_meaning():
     joints = ("", " ", ",", ", ", " and", " and ", ", and ", "\n")
     for text, seconds in (
@@ -55,6 +56,7 @@ def test_settings_options_and_searches_keep_their_meaning():
             assert parse_window(text) == int(seconds), text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("start", ["", "for ", "FOR", "--for  ", "--", "-- "])
 def test_comments_keep_their_meaning_unless_they_may_mean_months(start):
     further = {"1s " * 20: 20, "1M30S": 90, "0h 5m": 300}.items()

@@ -12,6 +12,7 @@ def bitmap(people: Iterable[object]) -> bytes:
     return pack(reduce(int.__or__, (bit_of(str(person)) for person in people), 0))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("people", "error"), [(1, 0), (3, 0), (10, 1), (50, 5), (200, 20), (1_000, 120), (1_800, 250)]
 )

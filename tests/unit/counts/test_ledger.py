@@ -73,6 +73,7 @@ def test_order_and_repetition_do_not_matter(some: list[Page], shuffler: random.R
     assert state(ledger_of(some)) == state(ledger_of(again))
 
 
+@pytest.mark.long
 @given(pages, pages, pages)
 def test_the_merge_rule_is_a_total_order(a: Page, b: Page, c: Page) -> None:
     assert not (newer(a, b) and newer(b, a))
@@ -181,6 +182,7 @@ def test_a_total_over_several_signatures_names_each_node_once() -> None:
     assert found.samples == ("x",)
 
 
+@pytest.mark.long
 def test_many_tallies_add_up_in_small_steps_to_the_same_total() -> None:
     chance, ledger = random.Random(1), Ledger()
     for window in range(10 * STEP):

@@ -99,6 +99,7 @@ def test_a_new_window_starts_new_pages_and_no_window_is_opened_again() -> None:
     assert (again.key.window, again.sequence) == (later.key.window, 2)
 
 
+@pytest.mark.long
 def test_errors_without_space_are_counted_together() -> None:
     pages = Pages()
     pages.write(storm(10_000, title="x" * 120, service="web", release="y" * 48))
@@ -108,6 +109,7 @@ def test_errors_without_space_are_counted_together() -> None:
     assert sum(signature.startswith(OVERFLOW) for signature in counts) == 1
 
 
+@pytest.mark.long
 def test_storm_leaves_space_for_other_users_and_for_known_and_critical_errors() -> None:
     pages = Pages()
     pages.write(storm(service="crawler"))
@@ -161,6 +163,7 @@ def test_releases_beyond_the_first_few_are_counted_together() -> None:
     assert (len(tally.releases), tally.releases[OTHER]) == (NAMES + 1, 10 - NAMES)
 
 
+@pytest.mark.long
 def test_long_storm_of_critical_errors_leaves_space_for_the_known_errors_of_another_user() -> None:
     pages, usual = Pages(), storm(100, user=8)
     for window in range(8):
@@ -192,6 +195,7 @@ def test_storms_of_two_users_take_no_space_from_critical_errors() -> None:
         assert pages.places(now)[7, "web"] == 5
 
 
+@pytest.mark.long
 def test_storms_of_two_users_leave_space_to_a_user_who_has_many_errors_already() -> None:
     pages = Pages()
     pages.write(storm(900, user=8))
@@ -226,6 +230,7 @@ def test_storm_of_a_day_on_twenty_machines_fits_into_memory_and_leaves_space_for
     assert not ledger.memory
 
 
+@pytest.mark.long
 def test_memory_of_one_user_does_not_slow_another() -> None:
     pages, usual = Pages(), storm(600, user=8)
     memory = {(ALICE.peer, 7): 800 * 2**20, (ALICE.peer, 8): 100 * 2**20}
@@ -236,6 +241,7 @@ def test_memory_of_one_user_does_not_slow_another() -> None:
     assert pages.places(NOW + 19 * LENGTH)[7, ""] <= LEAST_REFILL + 1
 
 
+@pytest.mark.long
 def test_storms_on_many_machines_do_not_slow_a_user_who_needs_far_less_memory() -> None:
     pages, usual = Pages(), storm(100, user=8)
     storms = {(f"machine {number}", 7): 60 * 2**20 for number in range(20)}
@@ -247,6 +253,7 @@ def test_storms_on_many_machines_do_not_slow_a_user_who_needs_far_less_memory() 
     assert pages.places(NOW + 103 * LENGTH)[8, ""] == 100
 
 
+@pytest.mark.long
 def test_other_service_loses_nothing_after_a_storm_has_used_up_the_memory() -> None:
     pages, usual = Pages(), storm(30, user=7, service="web")
     memory = {(f"{ALICE.peer}{number or ''}", 7): 20 * 2**20 for number in range(100)}
@@ -257,6 +264,7 @@ def test_other_service_loses_nothing_after_a_storm_has_used_up_the_memory() -> N
         assert pages.places(now)[7, "web"] == 32
 
 
+@pytest.mark.long
 def test_storms_of_very_many_users_fit_into_the_pages() -> None:
     """`Pages` reads each page as another node would."""
     pages = Pages()

@@ -82,6 +82,7 @@ def batches_of(batcher, data, user=1, room=512):
     return found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_both_paths_count_sample_refuse_and_answer_alike(make_batcher, monkeypatch, seed):
     data = storm(seed) + frame({**error(1), "seq": 9_999})
@@ -120,6 +121,7 @@ def test_a_storm_with_values_is_counted_sampled_and_refused_as_if_each_record_we
     assert few < many / 2
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lines", [0, 100])
 def test_a_storm_takes_the_fast_path_and_users_stay_apart(make_batcher, lines):
     batcher, calls = make_batcher(), []

@@ -176,6 +176,7 @@ def outcome(again: float = 0.0, state: str = "filed") -> Outcome:
     return Outcome(name(1), "acme/app", state, Reason.UP_TO_DATE, again=again)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("steps", range(12))
 def test_a_split_during_a_run_files_no_error_below_its_threshold(steps: int) -> None:
     desk, merge = Desk(github()), merge_subject(name(1), name(2))
@@ -205,6 +206,7 @@ def test_next_run_is_at_the_next_tick_or_at_the_time_of_a_retry() -> None:
     assert next_run([outcome(0.001)], 1801.0, 900) == 1802.0
 
 
+@pytest.mark.long
 @given(st.floats(0, 2e9), st.lists(st.floats(0, 1e6)))
 def test_next_run_is_in_the_future_and_not_after_the_next_tick(now: float, waits: list[float]) -> None:
     at = next_run([outcome(again) for again in waits], now, 900)

@@ -39,12 +39,14 @@ claims = st.builds(
 )
 
 
+@pytest.mark.long
 @given(claims)
 def test_a_claim_is_read_back_as_it_was_written(claim: Claim) -> None:
     assert read_claim(claim.message(), "abc") == claim
     assert read_claim(f"\n{claim.message()}\n", "abc") == claim
 
 
+@pytest.mark.long
 @given(claims, st.integers(1, 10**9))
 def test_a_filed_claim_keeps_its_number(claim: Claim, number: int) -> None:
     filed = claim.filed(number, claim.at)
@@ -94,6 +96,7 @@ def test_claim_with_unknown_fields_of_a_later_version_is_read() -> None:
     assert read_claim(changed(novelty=[1, 2]), "abc") is not None
 
 
+@pytest.mark.long
 @given(st.integers(0, 99), hostile, hostile)
 def test_marker_is_found_in_any_text_of_people(generation: int, before: str, after: str) -> None:
     body = f"{before}\n{issue_marker(KEY, 'Acme/App', name(1), generation)}\n{after}"
@@ -107,6 +110,7 @@ def test_marker_with_an_absurd_generation_is_ignored() -> None:
     )
 
 
+@pytest.mark.long
 @given(hostile)
 def test_markers_cannot_be_forged_without_the_key(text: str) -> None:
     assert read_issue_marker(KEY, text) is None

@@ -105,6 +105,7 @@ def test_comment_leaves_out_earlier_occurrences_of_the_same_window(desk, looks, 
     assert text in comment(desk)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reason", ["completed", "not_planned"])
 @pytest.mark.parametrize(("by", "labels"), [("sweep[bot]", ()), ("maintainer", ("lifecycle/rotten",))])
 def test_automatic_closing_is_undone_by_any_occurrence_and_never_flaps(desk, reason, by, labels):
@@ -165,6 +166,7 @@ def test_not_planned_outlasts_the_triager_until_a_person_changes_it(desk, is_dup
     assert len(hub.open_issues()) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("keeps_claims", [True, False])
 @pytest.mark.parametrize("losses", ["label", "text", "account", "label text account"])
 def test_issue_is_known_by_its_number(desk, losses, keeps_claims):
@@ -194,6 +196,7 @@ def test_issue_is_known_by_its_number(desk, losses, keeps_claims):
     assert (issue(desk).labels == ()) == ("label" in losses)
 
 
+@pytest.mark.long
 def test_many_issues_without_label_cost_few_requests_and_none_is_filed_again():
     desk, numbers = Desk(github(), caps=Caps(100, 100)), range(1, 31)
     for number in numbers:

@@ -178,6 +178,7 @@ def test_old_pull_request_has_no_link_on_other_sites():
     assert text.endswith("on 3 October 2026 (pull request 7).")
 
 
+@pytest.mark.long
 @given(hostile)
 def test_subject_and_author_have_no_effect_on_github(text):
     written = describe_changes(Provenance("cd" * 20, changes=(change(text, pull=0),)), URL)

@@ -153,6 +153,7 @@ def test_unknown_outcome_is_resolved_even_if_the_cap_is_reached() -> None:
     assert desk.issue_of() == created(desk) == 1
 
 
+@pytest.mark.long
 def test_most_severe_errors_are_filed_first_then_the_oldest() -> None:
     desk = Desk(github(), caps=Caps(1, 50))
     for number, severity in ((1, 1), (2, 1), (3, 3), (4, 2)):

@@ -279,6 +279,7 @@ class Race:
         return not any(self.running)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("nodes", [2, 3])
 @pytest.mark.parametrize("seed", seeds(quick=5, long=60, slow=200))
 def test_interleaved_processes_create_one_issue(seed: int, nodes: int) -> None:

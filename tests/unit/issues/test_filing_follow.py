@@ -212,6 +212,7 @@ def test_marker_in_a_comment_counts_only_if_its_author_may_triage(author: str, t
     assert len(comments(desk)) == total
 
 
+@pytest.mark.long
 def test_issue_is_reopened_once_after_a_kill_at_any_call() -> None:
     for index, after in itertools.product(range(1, 13), (False, True)):
         desk = filed()

@@ -156,6 +156,7 @@ REASONS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_announced", [False, True])
 @pytest.mark.parametrize("reason", REASONS)
 def test_issue_stays_open_and_costs_no_further_request(desk, reason, is_announced):
@@ -200,6 +201,7 @@ def test_person_who_reopens_it_has_the_last_word(desk):
     assert issue(desk).open
 
 
+@pytest.mark.long
 def test_excluded_occurrences_do_not_keep_it_open(desk):
     rule = Rule(environment="staging", no_issue=True)
     decide(desk, kinds.RULE, rule.name, value=rule)
@@ -252,6 +254,7 @@ def test_issue_of_an_outage_closes_and_only_the_next_outage_reopens_it():
     assert "stale" not in issue(desk).labels
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_pattern", [False, True])
 def test_issue_of_merged_errors_stays_open_until_all_are_quiet_and_each_reopens_it(desk, is_pattern):
     desk.see(2)
@@ -288,6 +291,7 @@ def test_setting_changes_the_days(desk):
         QuietDays("30s")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["request", "answer", "kill"])
 @pytest.mark.parametrize("write", range(3))
 def test_interrupted_closing_is_finished_with_one_comment(desk, fault, write):

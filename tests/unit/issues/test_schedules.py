@@ -31,6 +31,7 @@ def job_after(*check_ins):
     return reduce(with_check_in, check_ins, new_job(check_ins[0]))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("plan", "last", "expected"),
     [

@@ -114,6 +114,7 @@ def test_the_history_keeps_services_apart() -> None:
     assert {place: some[0].bundle.total.count for place, some in work(desk).items()} == {API: 5, WEB: 7}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("severity", [1, CRITICAL])
 def test_error_is_filed_at_the_next_tick_while_sixty_of_another_user_wait(severity: int) -> None:
     desk = Desk(github(), caps=Caps(20, 50))
@@ -138,6 +139,7 @@ def test_users_take_turns_and_an_error_of_several_users_gets_the_best_position()
     assert [int(each.bundle.group[-2:], 16) for each in some] == [13, 10, 14, 11, 12]
 
 
+@pytest.mark.long
 def test_further_users_get_no_issues_beyond_the_cap_but_take_turns_when_there_is_room() -> None:
     desk = Desk(github(), caps=Caps(3, 50))
     for number in range(100, 160):

@@ -30,6 +30,7 @@ FORMS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("timer", FORMS)
 def test_common_form_becomes_cron(timer):
     for typed in (timer, f"OnCalendar={timer} "):

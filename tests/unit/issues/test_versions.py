@@ -24,6 +24,7 @@ def is_reopened_by(desk, release, service="shop"):
     return bool(desk.github.open_issues())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("failed", "later", "reopens"),
     [

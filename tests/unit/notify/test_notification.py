@@ -192,6 +192,7 @@ def presence(**changes: object) -> Presence:
     return Presence(**{"incarnation": "r", "at": 1.0, "version": "1", "notifies": True, **changes})  # pyright: ignore[reportArgumentType]  # the test's own values
 
 
+@pytest.mark.long
 @given(st.sets(st.text(string.ascii_lowercase, min_size=1), min_size=1, max_size=8))
 def test_one_node_reports_a_new_error(peers: set[str]) -> None:
     assert sum(is_first(peer, PLACE, peers - {peer}) for peer in peers) == 1

@@ -114,6 +114,7 @@ def test_real_output_gives_each_failed_test_its_reason(runner):
         assert test.line in test.excerpt
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("why", ["KeyError: 'currency'", ""])
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_name_and_reason_are_the_same_alone_first_and_tenth(layout, why):

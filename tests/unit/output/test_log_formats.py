@@ -85,6 +85,7 @@ def titles(*lines):
     return [each.title.removeprefix("Error: ") for each in follow(*lines)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("form", "error", "info"), FORMATS)
 def test_first_mark_of_a_line_decides_its_level(form, error, info):
     line = form.replace("§", error).replace("¶", "oven is cold")

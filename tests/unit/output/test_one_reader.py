@@ -81,6 +81,7 @@ def in_docker_file(text):
     return "\n".join(json.dumps({"log": f"{line}\n", "stream": "stderr"}) for line in text.split("\n"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("file", FILES)
 def test_each_recorded_output_gives_its_reason_through_both_entrances(file):
     text, words = (DATA / f"{file}.txt").read_text(encoding="utf-8"), REASONS[file]
@@ -100,6 +101,7 @@ def test_reason_of_a_noisy_command_comes_from_a_decisive_line(name):
     assert any(end in line for line in text.split("\n") if "»" in line), end
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "reason",
     [

@@ -38,6 +38,7 @@ def follow(lines):
     return reader.feed(lines) + reader.flush()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "latin-1"])
 def test_lines_are_the_same_in_each_encoding_and_in_any_pieces(encoding):
     data = "\x1b[1mMühle\x1b[0m\r\n 10%\r 20%\rzu groß".encode(encoding)
@@ -54,6 +55,7 @@ def test_a_line_without_end_is_cut():
     assert splitter.feed(b"\nnext\n") == ["x" * LINE_BYTES, "next"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "prefix",
     [

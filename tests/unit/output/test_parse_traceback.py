@@ -107,6 +107,7 @@ def test_exceptions_of_the_record_count_more_than_its_stack_trace():
 PIECES = st.sampled_from([*TEXT.splitlines(), "", "x", "\u2028", "\r"])
 
 
+@pytest.mark.long
 @given(st.lists(PIECES, max_size=60))
 @example(["Traceback (most recent call last):", "    +---- 2 ----", "  | ExceptionGroup: cut off"])
 def test_any_text_can_be_read(lines: list[str]):

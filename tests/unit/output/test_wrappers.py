@@ -72,6 +72,7 @@ def wrap(wrapper, logs, chance):
 SHARES = [20, pytest.param(1, marks=pytest.mark.long)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", SHARES)
 @pytest.mark.parametrize("name", WRAPPERS)
 def test_a_log_gives_the_same_errors_in_each_wrapper_and_time_zone(name, step):
@@ -82,6 +83,7 @@ def test_a_log_gives_the_same_errors_in_each_wrapper_and_time_zone(name, step):
         assert find_errors(lines) == errors, "\n".join(lines)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", SHARES)
 @pytest.mark.parametrize("name", NAMED)
 def test_interleaved_logs_give_the_errors_of_each_source(name, step):
@@ -162,6 +164,7 @@ def test_a_loggers_line_is_read_behind_an_unknown_name(label):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", ["rye " * 50_000, "x" * 200_000, [{"sack": 1}] * 20_000], ids=range(3))
 def test_a_very_long_line_of_json_is_cut_and_still_counts(body):
     fields, now = {"level": "error", "msg": "jam"}, datetime(2026, 3, 3, tzinfo=UTC)

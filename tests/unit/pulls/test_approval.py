@@ -81,12 +81,14 @@ def test_approval_of_version_0_2_holds_for_a_fixer_but_not_for_a_new_run_of_the_
     assert desk.record.state == state
 
 
+@pytest.mark.long
 def test_long_lock_file_is_cut_and_named_and_pushes_nothing_out():
     text = show(Change("a.lock", b"name = 'left-pad'\n" * 20_000), SQL)
     assert text.index("+select 1;") < text.index("left-pad")
     assert f"`a.lock`: {20_000 - text.count('left-pad'):,} of the 20,005 lines" in text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("files", "line"),
     [(1, "x " * 50_000), (3, "\u202e\t@\n" * 9_000), (900, "x\n")],

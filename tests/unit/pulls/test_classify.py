@@ -14,6 +14,7 @@ from tests.unit.expressions import expressions_of, hostile_texts
 from tests.unit.redact.test_linear import SIZE, is_linear
 
 
+@pytest.mark.long
 def test_most_causes_are_right_for_texts_that_the_model_did_not_learn_from():
     model = load_model()
     score = measure([(text, classify(text.text, model)) for text in read_texts(HELD_OUT)])
@@ -22,6 +23,7 @@ def test_most_causes_are_right_for_texts_that_the_model_did_not_learn_from():
     assert score.coverage >= 0.80
 
 
+@pytest.mark.long
 def test_model_is_the_one_that_the_texts_give():
     texts = read_texts()
     assert len(texts) >= 600

@@ -37,6 +37,7 @@ def test_labels_may_be_decorated(label):
     assert read_explanation(text) == Explanation("", "Accept it", "It was empty.", "**kwargs is read.")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "closes"),
     [("", True), ("no", True), ("None.", True), ("N/A", True), ("No, it is complete", True),

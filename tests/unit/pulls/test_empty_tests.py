@@ -21,6 +21,7 @@ def find(path, text, old=None):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
 @pytest.mark.parametrize(
     ("body", "is_empty"),
@@ -60,6 +61,7 @@ def test_python_test_needs_an_assertion_of_its_own_or_in_a_helper(body, is_empty
     assert find("tests/test_price.py", text, OLD) == ["test_new"] * is_empty
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("body", "is_empty"),
     [

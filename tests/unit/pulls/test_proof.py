@@ -14,6 +14,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from node.pulls.classifier import load_model
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("reported", "text", "is_same"),
     [

@@ -199,6 +199,7 @@ def test_conflict_gets_one_comment_and_an_unknown_one_changes_nothing() -> None:
     assert not desk.follow().failed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("reviews", "state"),
     [

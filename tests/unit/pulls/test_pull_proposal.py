@@ -30,6 +30,7 @@ def count_calls() -> int:
     return len(seen) // 2
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("faults", FAULTS, ids=str)
 @pytest.mark.parametrize("next_node", ["alice", "bob"])
 def test_one_pull_request_after_any_call_failed(faults: dict[str, float], next_node: str) -> None:
@@ -46,6 +47,7 @@ def test_one_pull_request_after_any_call_failed(faults: dict[str, float], next_n
             assert record.head == desk.github.pulls[record.number].head
 
 
+@pytest.mark.long
 def test_nodes_that_propose_at_the_same_time_make_one_pull_request() -> None:
     for seed in range(100):
         github, draw = PullGitHub(seed), random.Random(seed)

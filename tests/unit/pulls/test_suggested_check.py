@@ -48,6 +48,7 @@ def test_usual_test_commands_are_taken():
         assert commands(project(a=job(line))) == [line]
 
 
+@pytest.mark.long
 def test_lines_that_publish_need_secrets_or_only_lint_are_left_out():
     for line in (
         "sudo pip install a", "twine upload dist/*", "npm publish", "make test deploy", "tox -e release", "flake8",
@@ -172,6 +173,7 @@ def test_part_that_raised_the_error_is_tested():
         assert [f"cd ./{folder}" in each for each in scripts] == [True, True]
 
 
+@pytest.mark.long
 def test_tools_of_setup_actions_are_installed():
     own = "inputs: {what: {default: a}}\nruns:\n  steps:\n    - run: pip install ${{ inputs.what }}"
     for action, inputs, line, expected in [

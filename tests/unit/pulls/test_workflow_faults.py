@@ -31,6 +31,7 @@ def judge(old, new):
     return why_invalid([Change(WORKFLOW, new.encode())], {WORKFLOW: old.encode()})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -47,6 +48,7 @@ def test_old_faults_do_not_block_a_change(old, new):
     assert judge(FAULTY, FAULTY.replace(old, new)) == ""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("old", "new", "place"),
     [

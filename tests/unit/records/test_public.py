@@ -57,6 +57,7 @@ def test_event_without_the_name_of_its_sdk_is_filtered():
     assert find_markers(publish(sentry.read_event(event))) == marked.PUBLIC_OF_SENTRY - {"sdk"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", sorted(sentry.RESERVED_FIELDS - sentry.USUAL_CONTEXTS))
 @pytest.mark.parametrize("value", ["Mcustom", {"name": "Mcustom", "route": "/Mcustom", "id": "Mcustom"}])
 def test_custom_context_is_stored_beside_our_own_field_and_stays_in_the_fleet(name, value):

@@ -79,6 +79,7 @@ def test_earlier_copies_of_a_field_in_a_large_record_are_not_read() -> None:
     assert found[0] is found[1]
 
 
+@pytest.mark.long
 def test_local_variables_are_bounded_in_number_and_length() -> None:
     frame = Frame(variables={f"{n}{LONG}": LONG for n in range(limits.VARIABLES + 1)})
     record = ErrorRecord(message="a", exceptions=[ExceptionInfo("A", frames=[frame])])
@@ -146,6 +147,7 @@ def test_long_message_or_context_is_signed_in_several_steps(fields: dict[str, An
     assert not KnownErrors().prepare(messages.decode(data), data, False, 0, one_step)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("users", [1, 100])
 def test_many_large_stacks_that_take_turns_are_all_signed(users: int) -> None:
     stack = [ExceptionInfo("E", frames=[Frame(file="x" * 250)] * limits.FRAMES)]

@@ -4,6 +4,7 @@ import math
 import random
 from collections import Counter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -15,6 +16,7 @@ from aggregator.steps import finish
 SECRET = "ghp_" + "a1B2" * 9
 
 
+@pytest.mark.long
 @given(st.integers(SLOTS, 10**6), st.floats(0.0, 1.0, exclude_max=True))
 def test_distance_to_the_next_sample_matches_its_chance(passed: int, chance: float) -> None:
     due = next_due(passed, chance)

@@ -269,6 +269,7 @@ NAMES = """type value module mechanism stacktrace frames values vars context_lin
     exception_id parent_id source handled data url message params formatted service id sys.argv""".split()  # noqa: SIM905
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("field", FIELDS)
 def test_values_of_a_wrong_type_count_as_missing(field: str) -> None:
     for junk in JUNK:
@@ -309,6 +310,7 @@ def test_any_event_becomes_a_record_with_a_signature_or_is_refused(event: Any, m
     assert sign(record).name
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("field", ["value", "context_line", "vars"])
 def test_a_long_text_is_cut_before_a_secret_and_not_within(field: str) -> None:
     secret = "gh" + "p_" + "a1B2" * 9

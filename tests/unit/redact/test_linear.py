@@ -143,6 +143,7 @@ def test_every_expression_takes_linear_time(module: str):
             assert is_linear(pattern, text), f"{name}: {pattern.pattern[:100]!r} with {text[:40]!r}"
 
 
+@pytest.mark.long
 def test_no_expression_has_possessive_groups():
     """Python before 3.11.4 mishandles possessive groups that match partly: `(?:ab?c)*+` matches all of `aca`.
 

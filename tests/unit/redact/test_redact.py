@@ -140,6 +140,7 @@ def test_secrets_of_every_shape_are_removed(place: str):
         assert REDACTED in redacted
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", NAMES)
 def test_the_value_of_a_secret_name_is_removed(name: str):
     for form, value in itertools.product(FORMS, VALUES):
@@ -196,12 +197,14 @@ PIECES = st.sampled_from(
 )
 
 
+@pytest.mark.long
 @given(st.lists(PIECES | st.text(max_size=8), max_size=12).map("".join))
 def test_redacting_twice_has_the_same_result(text: str):
     once = redact_text(text)
     assert redact_text(once) == once
 
 
+@pytest.mark.long
 @given(st.text(max_size=200))
 def test_any_text_can_be_redacted(text: str):
     redact_text(text)
@@ -407,6 +410,7 @@ def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
         assert redact_text(text) == text.replace("Zebra7Horse", REDACTED)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "line",
     [
@@ -507,6 +511,7 @@ def test_map_after_a_secret_name_is_not_taken_for_a_placeholder() -> None:
     assert redact_text("password={password}") == "password={password}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "form",
     [
@@ -539,6 +544,7 @@ def test_formatting_does_not_protect_a_secret_from_redaction(form: str) -> None:
     assert redact_text(redacted) == redacted
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "form",
     [
@@ -618,6 +624,7 @@ def test_generated_password_in_a_variable_is_removed_with_its_punctuation(passwo
     assert redact_text(f"env DB_PASSWORD={password} ./run") == f"env DB_PASSWORD={REDACTED} ./run"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "password", ["k(Zebra7q", "=cRh%hcF8zk$", "&K60Re3=o1OC6b", "Wq)6x=X-+J4T:", "<Ecf!gDYKH"]
 )
@@ -782,6 +789,7 @@ def test_notification_settings_never_leave_the_process() -> None:
     assert not redact_environment({"AGGREGATOR_NOTIFY_WEBHOOK": "https://chat.example.com/hooks/x7"})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "alphabet",
     [
@@ -906,6 +914,7 @@ def test_quotes_of_a_shell_do_not_protect_a_password(form: str) -> None:
     assert redact_text(form % "Summer2024!") == form % REDACTED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("text", "kept"),
     [
@@ -1018,6 +1027,7 @@ def test_quantities_and_other_names_that_end_in_pass_keep_their_values() -> None
         assert not find_secret_values({name: "86400000"})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("form", "secret"),
     [

@@ -104,6 +104,7 @@ def store(**fields):
     return finish(redact_in_steps(ErrorRecord(**fields), {}))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", MESSAGES.values(), ids=MESSAGES)
 def test_values_in_a_message_are_neither_stored_nor_in_the_title(form):
     for row in ROWS:
@@ -113,12 +114,14 @@ def test_values_in_a_message_are_neither_stored_nor_in_the_title(form):
         assert mask_sql(stored.message) == stored.message
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", MESSAGES.values(), ids=MESSAGES)
 def test_each_row_gives_the_same_error(form):
     rows = (("Ada Quill", "plum-tiger"), ("Ben", "maple otter"))
     assert len({sign(ErrorRecord(message=fill(form, row))).name for row in rows}) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", LOGS.values(), ids=LOGS)
 def test_values_in_log_lines_are_not_stored(form):
     for row in ROWS:

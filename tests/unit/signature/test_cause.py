@@ -17,6 +17,7 @@ def cause(record):
     return finish(find_cause(record))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("message", "address"),
     [

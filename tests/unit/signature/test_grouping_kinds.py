@@ -35,6 +35,7 @@ def event(*frames, exception=None, **more):
     return read_event({"exception": [raised], **more})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "source",
     [
@@ -82,6 +83,7 @@ def test_reason_in_a_variable_tells_errors_apart(source, text, values, errors):
     assert count(error(text.format(value), Frame("load", source=source)) for value in values) == errors
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("module", "function", "first", "second"),
     [
@@ -111,6 +113,7 @@ def test_numbers_that_people_chose_stay():
     assert count(error("it broke", Frame(name)) for name in names) == len(names)
 
 
+@pytest.mark.long
 def test_hash_of_a_bundle_does_not_split_an_error():
     chance = random.Random(1)
     hashes = [

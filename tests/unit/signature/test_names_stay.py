@@ -8,6 +8,7 @@ import hashlib
 import json
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 
 from aggregator.records.record import ErrorRecord, decode
@@ -21,6 +22,7 @@ KNOWN = [
 ]
 
 
+@pytest.mark.long
 def test_records_keep_their_signatures_and_groups():
     assert len(KNOWN) > 300
     for known, record in KNOWN:

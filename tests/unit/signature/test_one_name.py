@@ -84,6 +84,7 @@ def in_bundle(entrance, head, functions, file="https://mill.example/assets/main-
     return sent(head, *({"filename": file, **dict(zip(keys, place, strict=True))} for place in places))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("entrance", [printed, sent])
 @pytest.mark.parametrize(
     "file", ["https://mill.example/assets/main-{}.js", "https://mill.example/main.min.js?v={}"]
@@ -140,6 +141,7 @@ def no_constant(name, before=""):
     return printed(head, "java.base/java.lang.Enum.valueOf(Enum.java:273)", "mill.Sack.read(Sack.kt:9)")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("before", ["", "Cannot read the sack: "])
 @pytest.mark.parametrize("enum", ["mill.Grain", "mill.Sack.Grain", "Grain", "a.b.c"])
 def test_the_value_that_an_enum_lacks_does_not_count(enum, before):

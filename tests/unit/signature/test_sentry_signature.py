@@ -212,6 +212,7 @@ def names(error: BaseException) -> list[tuple[str, str]]:
     return [(signed.name, signed.group) for signed in map(sign, records)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("raises", CASES, ids=lambda each: each.__qualname__)
 def test_both_libraries_give_an_exception_the_same_signature(raises: Callable[[], object]) -> None:
     ours, theirs = names(catch(raises))

@@ -182,6 +182,7 @@ def test_both_paths_agree_on_the_records_of_the_grouping_tests(seed):
     assert sum(compare_paths(record, draw, 4) for record in records) > 500
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("text", "plain", "special", "more"),
     [
@@ -223,6 +224,7 @@ class Listening(Naming):
         self.statements.append(statement)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("as_json", [False, True])
 @pytest.mark.parametrize(
     "record",

@@ -31,6 +31,7 @@ def error(message: str = "order 17 has no owner", kind: str = "ValueError", **mo
     return ErrorRecord(message=message, exceptions=[ExceptionInfo(kind, frames=frames)], **more)
 
 
+@pytest.mark.long
 def test_records_have_the_same_signature_if_they_are_one_error(capsys: pytest.CaptureFixture[str]):
     splits: list[str] = []
     merges: list[str] = []
@@ -49,6 +50,7 @@ def test_records_have_the_same_signature_if_they_are_one_error(capsys: pytest.Ca
     assert len(PAIRS) >= 140
 
 
+@pytest.mark.long
 def test_signatures_and_titles_have_the_documented_format():
     for pair in PAIRS:
         for signed in (sign(record(pair["a"])), sign(record(pair["b"]))):
@@ -66,6 +68,7 @@ def test_equal_errors_have_the_same_group_key_and_place():
             assert (a.group, a.related_key, a.where) == (b.group, b.related_key, b.where), pair["kind"]
 
 
+@pytest.mark.long
 def test_signatures_of_known_records_never_change():
     """If a signature changes, every fleet files its known errors again. So do not update the file after a release."""
     names = (DATA / "names.txt").read_text().splitlines()
@@ -232,6 +235,7 @@ def test_explain_shows_every_step():
     assert explained.signed == sign(error("order 17 of 'bob' is gone", frames=frames))
 
 
+@pytest.mark.long
 @given(hostile, hostile, hostile, hostile)
 def test_any_record_has_a_signature_and_an_explanation(
     message: str, kind: str, function: str, file: str
@@ -253,6 +257,7 @@ def test_any_record_has_a_signature_and_an_explanation(
     signed.title.encode()
 
 
+@pytest.mark.long
 @given(st.lists(st.sampled_from("abcde"), min_size=1, max_size=30))
 def test_place_of_a_recursive_error_is_where_it_was_raised(path: list[str]):
     signed = sign(error(frames=[Frame(name, "m", "/srv/m.py") for name in path]))

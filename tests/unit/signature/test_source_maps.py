@@ -13,6 +13,7 @@ def printed(head, function, place="src/invoice.ts:4:39"):
     return complete(ErrorRecord(message="failed", stack_trace=text))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("place", ["src/invoice.ts:4:39", "src/invoice.js:4:39"])
 @pytest.mark.parametrize(
     ("head", "function"),

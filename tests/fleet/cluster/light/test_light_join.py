@@ -85,6 +85,7 @@ def test_root_without_settings_reads_its_own_invitation_unless_a_service_exists(
     ) == is_read
 
 
+@pytest.mark.long
 def test_only_a_light_invitation_drops_the_peer_id_of_a_given_address(machines):
     first, *_ = machines
     for options, end in (([], f"/p2p/{first.peer}"), (["--light"], "")):

@@ -75,6 +75,7 @@ def test_light_machines_are_summed_up_and_listed_only_on_request(full):
     assert "error_aggregator_light_machines_lost 7.0" in metrics
 
 
+@pytest.mark.long
 def test_ban_finds_light_machines_and_invitations_also_after_they_expired(full):
     one, two, three = add_machines(full, 3)
     for subject, names in (

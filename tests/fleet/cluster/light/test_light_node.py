@@ -219,6 +219,7 @@ def test_user_of_an_sdk_counts_once_on_light_and_full_nodes(full, worker, stack)
     ]
 
 
+@pytest.mark.long
 def test_light_node_tells_systemd_its_state(worker, stack):
     manager = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
     manager.bind(str(worker.directory / "notify"))

@@ -75,6 +75,7 @@ async def test_repeats_go_once_a_minute_or_window_to_all_nodes_in_turn(
     assert all(node.count_versions() for node in fleet.nodes)
 
 
+@pytest.mark.long
 async def test_idle_node_calls_every_15_minutes_and_shows_itself_twice_a_day(autojump_clock, make_fleet):
     fleet = make_fleet()
     async with fleet.running() as sender:
@@ -132,6 +133,7 @@ async def test_stop_is_content_with_one_holder_and_makes_no_needless_call(autoju
     assert (len(fleet.dialled), len(fleet.nodes[0].samples), sender.status().uncopied) == (1, 1, 1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["down", "dead"])
 async def test_errors_outlast_an_outage_and_arrive_within_a_minute_of_its_end(
     autojump_clock, make_fleet, fault
@@ -152,6 +154,7 @@ async def test_errors_outlast_an_outage_and_arrive_within_a_minute_of_its_end(
     assert count_undelivered(fleet.store.db, WORKER.peer) == 0
 
 
+@pytest.mark.long
 async def test_new_errors_do_not_end_the_backoff_from_a_busy_node(autojump_clock, make_fleet):
     fleet = make_fleet()
     async with fleet.running() as sender:
@@ -234,6 +237,7 @@ async def test_sample_that_is_stored_after_its_page_was_sent_follows_it(
         assert [each.record for each in fleet.nodes[0].samples.values()] == [b"late"]
 
 
+@pytest.mark.long
 async def test_backlog_goes_newest_first_within_the_limits_of_a_request(autojump_clock, make_fleet):
     fleet = make_fleet()
     [node] = fleet.nodes
@@ -262,6 +266,7 @@ async def test_damaged_receipts_make_the_node_send_everything_again(autojump_clo
 # Losses
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cause", ["refused", "expired", "off"])
 async def test_only_occurrences_that_no_node_had_are_lost_and_only_once(
     autojump_clock, make_fleet, cause
@@ -489,6 +494,7 @@ async def test_latest_check_in_waits_over_a_restart_until_a_node_is_upgraded(aut
     assert (check_ins_at(fleet.nodes[0]), sender.status().trouble) == ([ran(2, every="1d")], None)
 
 
+@pytest.mark.long
 async def test_check_ins_of_the_latest_jobs_outlast_an_outage(autojump_clock, make_fleet):
     fleet = make_fleet()
     (node,), runs = fleet.nodes, [ran(1, f"job {number}") for number in range(MOST_JOBS + 5)]

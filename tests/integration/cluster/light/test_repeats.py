@@ -20,6 +20,7 @@ async def count(fleet, **fields):
     await fleet.counts.count([seen(1, **{"release": "1.0", "environment": "prod", **fields})], {}, [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("asked", "length", "pause"),
     [(0, 900, 60), (-5, 900, 60), (120, 900, 120), (300, 900, 300), (10**12, 900, 300), (300, 100, 100)],

@@ -101,6 +101,7 @@ def test_reached_address_stays_first(tmp_path: Path) -> None:
     assert list(book.peers) == [ALICE]
 
 
+@pytest.mark.long
 def test_the_book_is_bounded_and_keeps_seeds_and_reached_peers(tmp_path: Path) -> None:
     book = book_in(tmp_path, f"{HERE}/p2p/{ALICE}")
     book.learn(BOB, [THERE])

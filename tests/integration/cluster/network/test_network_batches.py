@@ -28,6 +28,7 @@ def written(monkeypatch):
     return rpcs
 
 
+@pytest.mark.long
 async def test_batch_leaves_when_its_first_message_is_due_and_is_not_returned(tmp_path, written):
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(read_delay=read_delay)

@@ -48,6 +48,7 @@ async def find_peer(address, **options):
         return one.peer
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("psk", [PSK, ""], ids=["key", "no key"])
 async def test_call_proves_both_peer_ids_and_carries_requests_up_to_the_limit(tmp_path, psk):
     largest = random.Random(1).randbytes(MAX_PAYLOAD)

@@ -74,6 +74,7 @@ async def send_on_pubsub(mallory: Stranger, network: Network, frame: bytes) -> N
     await stream.write(frame)
 
 
+@pytest.mark.long
 async def test_a_hostile_pubsub_frame_is_counted_and_harms_nothing(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
         alice, bob = await fleet.pair(repair_after=1000.0)
@@ -428,6 +429,7 @@ async def test_peer_that_stops_reading_can_be_disconnected(tmp_path: Path) -> No
         await until(lambda: not stack_of(alice).swarm.get_connections())
 
 
+@pytest.mark.long
 async def test_small_requests_do_not_each_cause_window_updates(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -33,6 +33,7 @@ async def test_burst_arrives_completely_and_is_not_returned(tmp_path: Path) -> N
             await alice.publish(bytes(MAX_MESSAGE + 1))
 
 
+@pytest.mark.long
 async def test_messages_are_counted_if_the_reader_is_slow_or_the_network_down(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(message_buffer=10)

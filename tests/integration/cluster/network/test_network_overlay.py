@@ -133,6 +133,7 @@ async def test_two_machines_with_one_key_are_served_in_turn(tmp_path: Path) -> N
             await reaches(hub, each)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("member", [True, False])
 async def test_only_addresses_of_members_are_accepted(tmp_path: Path, member: bool) -> None:
     async with fleet_in(tmp_path) as fleet:

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 import trio
 
 from node.cluster.network import test_address as probe
@@ -44,6 +45,7 @@ async def test_a_successful_join_causes_no_warning_on_the_other_side(tmp_path: P
         assert not fleet.events("handshake failed")
 
 
+@pytest.mark.long
 async def test_connection_without_the_network_key_is_refused(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair()
@@ -61,6 +63,7 @@ async def test_connection_without_the_network_key_is_refused(tmp_path: Path) -> 
         assert not fleet.events("network failed")
 
 
+@pytest.mark.long
 async def test_links_stay_up_when_the_key_changes_and_new_ones_need_the_new_key(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(repair_after=1000.0)

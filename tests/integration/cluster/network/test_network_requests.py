@@ -52,6 +52,7 @@ def streams_of(network: Network, protocol: str) -> int:
     return sum(stream.get_protocol() == protocol for one in connections for stream in one.get_streams())
 
 
+@pytest.mark.long
 async def test_requests_share_a_stream_that_closes_after_a_long_pause(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -82,6 +83,7 @@ async def test_only_members_get_several_answers_at_once(is_member: bool, expecte
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_request_and_answer_can_have_a_megabyte(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await pair_with_echo(fleet)
@@ -90,6 +92,7 @@ async def test_request_and_answer_can_have_a_megabyte(tmp_path: Path) -> None:
             await bob.request(alice.peer_id, ECHO, bytes(MAX_PAYLOAD + 1), PATIENCE)
 
 
+@pytest.mark.long
 async def test_a_stranger_cannot_send_a_large_answer(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await pair_with_echo(fleet)
@@ -99,6 +102,7 @@ async def test_a_stranger_cannot_send_a_large_answer(tmp_path: Path) -> None:
             await bob.request(alice.peer_id, ECHO, bytes(requests.STRANGER_PAYLOAD + 1), PATIENCE)
 
 
+@pytest.mark.long
 async def test_each_failure_has_a_reason_and_the_next_request_works(tmp_path: Path) -> None:
     async def fail(_peer_id: str, _question: bytes) -> bytes:
         raise RuntimeError("secret detail")

@@ -11,6 +11,7 @@ from tests.unit.ci_logs import WORKFLOW
 VALID = b"on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps: [{run: make}]\n"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("content", "extra", "passes"),
     [

@@ -82,6 +82,7 @@ def test_script_that_exec_cannot_start_triggers_its_fixer() -> None:
     assert_triggers("executable", {}, *EXEC, "scripts/backup.sh")
 
 
+@pytest.mark.long
 def test_script_that_a_shell_cannot_write_is_left_alone() -> None:
     """Bash says the same as for a script that it cannot start, but ends with another status."""
     program = {"update.sh": "echo 'update.sh: line 1: scripts/backup.sh: Permission denied' >&2; exit 1"}

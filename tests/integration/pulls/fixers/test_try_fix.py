@@ -195,6 +195,7 @@ async def test_ignored_files_stay_out_unless_they_are_committed():
     assert set(changed_files(checked)) == {"new", "kept.log"}
 
 
+@pytest.mark.long
 def test_gitignore_is_read_as_git_reads_it(tmp_path):
     choose = random.Random(1)
     rules = "a a/ /a b/* *.c !*.c !b **/b a/** a/**/x.c /*.c !a/b/ [ab]/y ? #y y/ * !*/".split()  # noqa: SIM905

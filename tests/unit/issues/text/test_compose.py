@@ -83,6 +83,7 @@ def test_issue_of_an_outage_lists_services_callers_machines_and_time():
     assert all(f"| `{name[:11]}` | shop.{caller} |" in body for caller, name in names.items())
 
 
+@pytest.mark.long
 def test_issue_of_a_large_outage_is_short_and_its_names_are_inert():
     desk = Desk(github())
     for number in range(300):

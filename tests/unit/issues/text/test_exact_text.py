@@ -1,5 +1,6 @@
 """Text that people or agents copy has no added or replaced characters."""
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -10,6 +11,7 @@ PIECES = [*"@#&:.->]<`$/([a1!", "www", "gh", "--", "//", "<n>", "a b"]
 lines = st.lists(st.sampled_from(PIECES), min_size=1).map("".join)
 
 
+@pytest.mark.long
 @given(lines)
 @example("@`")
 def test_restore_undoes_the_changes_for_github(text):
@@ -21,6 +23,7 @@ def test_restore_keeps_the_punctuation_of_chinese_text():
     assert restore(one_line(text)) == text
 
 
+@pytest.mark.long
 @given(lines)
 def test_code_is_exact_and_cannot_be_ended(text):
     _, inside, ticks = exact_block(text).split("\n")

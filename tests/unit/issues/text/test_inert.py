@@ -50,6 +50,7 @@ def closing_fence(block: str) -> int:
     raise AssertionError("the fence is never closed")
 
 
+@pytest.mark.long
 @given(attacks)
 @pytest.mark.parametrize("form", [plain, inline])
 def test_line_has_no_effect_on_github(form: Callable[[str], str], text: str):
@@ -63,6 +64,7 @@ def test_line_has_no_effect_on_github(form: Callable[[str], str], text: str):
     line.encode()
 
 
+@pytest.mark.long
 @given(attacks)
 def test_title_has_no_effect_and_no_invisible_characters(text: str):
     title = one_line(text)
@@ -79,6 +81,7 @@ def test_a_title_keeps_its_words_and_placeholders():
     assert one_line("@bob, see #12 at http://x") == "\uff20bob, see \uff0312 at http\uff1a//x"
 
 
+@pytest.mark.long
 @given(attacks, attacks)
 def test_two_adjacent_lines_have_no_effect(first: str, second: str):
     line = f"{plain(first)}{plain(second)}"
@@ -86,11 +89,13 @@ def test_two_adjacent_lines_have_no_effect(first: str, second: str):
         assert not live.search(line), (live.pattern, line)
 
 
+@pytest.mark.long
 @given(attacks)
 def test_escaping_twice_has_the_same_result(text: str):
     assert plain(plain(text)) == plain(text)
 
 
+@pytest.mark.long
 @given(
     st.text(
         st.characters(categories=["L", "N", "Zs"], exclude_characters="\u115f\u1160\u3164\uffa0"),
@@ -101,6 +106,7 @@ def test_ordinary_words_stay_unchanged(text: str):
     assert "".join(plain(text).replace(BREAK, "").split()) == "".join(text.split())
 
 
+@pytest.mark.long
 @given(attacks)
 def test_markdown_syntax_is_escaped_in_a_line(text: str):
     assert not re.search(r"(?<!\\)(?:\\\\)*[*_~|{}\[\]]", inline(text))
@@ -111,12 +117,14 @@ def test_a_line_starts_no_block():
         assert not re.match(r"(?:[>+=\-*]|\d+[.)]|#+\s)", inline(text))
 
 
+@pytest.mark.long
 @given(attacks)
 def test_fenced_text_cannot_close_its_fence(text: str):
     block = fenced(text)
     assert closing_fence(block) == block.count("\n")
 
 
+@pytest.mark.long
 @given(attacks)
 def test_fenced_text_has_no_effect_on_github(text: str):
     block = fenced(text)
@@ -133,6 +141,7 @@ def test_fence_shows_invisible_characters_and_keeps_the_indentation():
     assert fenced(text) == "```text\na<U+202E>b<U+200B>c␀de    f\n  File x\n```"
 
 
+@pytest.mark.long
 @given(st.text(), st.integers(0, 200))
 def test_truncated_text_has_whole_characters(text: str, limit: int):
     cut = truncate(text, limit)

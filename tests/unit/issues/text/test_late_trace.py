@@ -156,6 +156,7 @@ def test_sample_of_another_repository_is_not_sought():
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("library", "allowed", "is_shown"),
     [

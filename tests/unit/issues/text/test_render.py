@@ -241,6 +241,7 @@ FULL = ErrorRecord(
 )
 
 
+@pytest.mark.long
 def test_largest_record_fits_and_lists_the_omitted_parts():
     text = written(record=FULL)
     assert len(text) <= BODY_CHARS

@@ -1,6 +1,7 @@
 """The status line of an issue can be read back, and writing it changes no other byte."""
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -31,11 +32,13 @@ def line(status: IssueStatus = SOME, bundle: Bundle = BUNDLE) -> str:
     return status_line(bundle, status)
 
 
+@pytest.mark.long
 @given(statuses, around, around)
 def test_a_status_is_read_back_as_it_was_written(status: IssueStatus, before: str, after: str):
     assert read_status(f"{before}\n{line(status)}\n{after}") == status
 
 
+@pytest.mark.long
 @given(statuses, statuses, around, around)
 def test_replacing_the_line_changes_no_other_byte(
     old: IssueStatus, new: IssueStatus, before: str, after: str

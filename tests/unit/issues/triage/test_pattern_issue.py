@@ -1,5 +1,6 @@
 """The issues of a pattern's members become one, and separate again after a split."""
 
+import pytest
 from msgspec.structs import replace
 
 from aggregator.github import EditIssue
@@ -163,6 +164,7 @@ def test_pattern_stays_in_the_outage_of_its_members() -> None:
     assert len(desk.github.issues) == 1
 
 
+@pytest.mark.long
 def test_thousand_members_cost_no_more_requests_than_two() -> None:
     costs = []
     for members in (2, 1_000):

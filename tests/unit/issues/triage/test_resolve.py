@@ -94,6 +94,7 @@ def test_every_node_knows_what_the_next_run_will_do(desk, release, after, reason
     assert progress(desk)._replace(reason=reason) == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("person_reopens", [False, True])
 @pytest.mark.parametrize("fault", ["request", "answer", "kill"])
 @pytest.mark.parametrize("index", range(1, 8))

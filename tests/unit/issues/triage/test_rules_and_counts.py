@@ -191,6 +191,7 @@ def test_lowest_threshold_of_the_rules_replaces_the_setting():
     assert [fail(desk, "", count, service="shop", severity=3) for count in (9, 1)] == [0, 1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(60))
 def test_error_is_due_when_n_occurrences_have_a_threshold_of_at_most_n(seed):
     draw = random.Random(seed)

@@ -184,6 +184,7 @@ def test_fix_changes_only_the_needed_lines(fixer, layout, failure, lines):
     assert text.count("\r\n") == (text.count("\n") if layout is WINDOWS else 0)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fixer", "layout", "failure"), LEFT_ALONE, ids=[each[0] for each in LEFT_ALONE]
 )

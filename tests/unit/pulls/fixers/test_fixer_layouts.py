@@ -88,6 +88,7 @@ def test_script_that_machines_run_counts_as_the_program(path, frames):
     assert added(missing("arrow", *frames), files) == PINNED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("lists", "expected"),
     [
@@ -196,6 +197,7 @@ TIDE = PLAIN | {"depot/jobs.py": "import tide\n"}
 GONE = raised("ImportError", "cannot import name 'escape' from 'jinja2' (/x/jinja2/__init__.py)")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("record", "files", "reason"),
     [

@@ -12,6 +12,7 @@ from tests.unit.pulls.fixers import test_python_package as python
 VALUES = ("1", "true", '"dependencies"', "[]", "[1]", '[""]', '["dependencies"]', "[{}]", "{}")
 
 
+@pytest.mark.long
 def test_fixers_survive_values_of_the_wrong_type() -> None:
     keys = ("project", "project.dependencies", "tool", "tool.poetry", "tool.poetry.dependencies")
     for key, value, listed in product((*keys, f"{keys[-1]}.rich"), VALUES, ("", "rich")):

@@ -288,6 +288,7 @@ LEFT_ALONE: dict[str, tuple[ErrorRecord, Files]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("layout", LEFT_ALONE)
 def test_project_is_left_alone_if_the_cause_is_not_certain(layout: str) -> None:
     record, files = LEFT_ALONE[layout]

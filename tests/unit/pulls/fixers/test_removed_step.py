@@ -56,6 +56,7 @@ def restore(today, *earlier, missing="dot", lists=()):
     return fix.changes[0].content.decode() if fix and fix.title.startswith("Restore") else None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("missing", "steps"),
     [
@@ -99,6 +100,7 @@ def test_step_returns_whole_to_its_place(missing, steps):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("missing", "steps"),
     [

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fleet.fleet import PATIENCE, fleet, name, together
+from tests.fleet.fleet import PATIENCE, all_of, fleet, name, together, until
 from tests.fleet.founding import NAMES, Founded, found
 from tests.integration.standin import Hub
 from tests.sender import error
@@ -30,6 +30,11 @@ async def test_eight_nodes_find_each_other_through_one_seed_and_survive_its_deat
         expected = {name(n): 1 for n in range(len(NAMES))}
         await some.agree(expected)
 
+        async def has_other_neighbour(node):
+            return bool(set((await node.status()).peers) - {some[SEED].peer})
+
+        # A node that asked the seed before it knew anybody learns of the others only at the next exchange.
+        await until(lambda: all_of(map(has_other_neighbour, some)), PATIENCE)
         some[SEED].kill()
         await together(lambda each: some[each].report(error(NAMES.index(each))), OTHERS)
         expected |= {name(NAMES.index(each)): 2 for each in OTHERS}

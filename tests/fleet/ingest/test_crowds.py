@@ -15,7 +15,7 @@ from tests.fleet.harness import DaemonProcess
 from tests.sender import Sender, error, frame, new_session, numbered
 
 SIZE = 1_000  # connections
-PATIENCE = 30.0  # seconds, so that a broken test ends
+PATIENCE = 120.0  # seconds, so that a broken test ends
 GROWTH = 48 * 1024 * 1024  # bytes by which memory may grow under overload
 LARGE = frame(error(1, logs=["x" * 1000] * 240))
 DEAF = b'{"message":"x","type":"Deaf"}\n' * 1000

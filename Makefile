@@ -7,7 +7,7 @@ FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
 # Tests often wait, so there are more workers than cores.
-TEST_WORKERS ?= 4
+TEST_WORKERS ?= 3
 TESTS = not slow and not long
 # Some tests run make themselves, and must not inherit the options of test-all.
 PYTEST = MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest

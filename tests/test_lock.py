@@ -4,6 +4,7 @@ import re
 import tomllib
 from pathlib import Path
 
+import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
@@ -39,6 +40,7 @@ def test_locked_packages_have_a_hash_and_no_address_or_path() -> None:
     ] == []
 
 
+@pytest.mark.long
 def test_uv_leaves_out_only_what_make_leaves_out() -> None:
     excluded = set((ROOT / "tools/uv-excludes.txt").read_text().splitlines()[1:])
     assert excluded <= set(map(name_of, LOCK.splitlines())) - set(map(name_of, select([])))

@@ -39,6 +39,7 @@ def test_right_result_shows_the_issue_and_ends_with_targets_that_exist(
     assert set(targets) <= set(re.findall(r"^([a-z-]+):", MAKEFILE.read_text(), re.MULTILINE))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("as_json", [False, True])
 def test_wrong_result_names_the_problem_and_exits_with_1(
     as_json: bool, capsys: pytest.CaptureFixture[str]

@@ -42,6 +42,7 @@ def test_first_round_expects_an_issue_of_the_error_of_all_rounds() -> None:
     assert not judged(issue(1), issue(2), new=(1, 2)).kept()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "issues",
     [

@@ -32,6 +32,7 @@ def test_node_that_does_not_start_in_time_leaves_no_process(tmp_path: Path) -> N
         os.kill(node.started, 0)
 
 
+@pytest.mark.long
 def test_fleet_member_listens_on_its_network_port_before_it_counts_as_started(tmp_path: Path) -> None:
     with ExitStack() as stack:
         machine = Machine(tmp_path, stack).found()

@@ -60,6 +60,7 @@ def test_act_02_created_takes_ranges(hub: Hub, created: str, wanted: set[str]):
     assert {run["event"][-1] for run in found if run["event"].startswith("range-")} == wanted
 
 
+@pytest.mark.long
 def test_act_03_logs_are_behind_a_redirect(hub: Hub):
     run = plant(hub, jobs=[{"name": "build", "log": "first\n"}, {"name": "test", "log": "second\n"}])
     jobs = hub.get(f"actions/runs/{run['id']}/jobs").json()
@@ -77,6 +78,7 @@ def test_act_03_logs_are_behind_a_redirect(hub: Hub):
         ]
 
 
+@pytest.mark.long
 def test_the_files_of_a_commit_are_behind_a_redirect_that_refuses_api_tokens(hub: Hub):
     sha = hub.steer("/commits", {"files": {"docs/a.txt": "first\n"}})["sha"]
     answer = hub.get(f"tarball/{sha}")
@@ -91,6 +93,7 @@ def test_the_files_of_a_commit_are_behind_a_redirect_that_refuses_api_tokens(hub
     assert hub.get("tarball/nothing").status_code == 422
 
 
+@pytest.mark.long
 def test_a_commit_has_a_check_suite_for_each_workflow_run(hub: Hub):
     sha = hub.commit(None, "tested")
     plant(hub, sha=sha, conclusion="success")
@@ -102,6 +105,7 @@ def test_a_commit_has_a_check_suite_for_each_workflow_run(hub: Hub):
     ]
 
 
+@pytest.mark.long
 def test_act_04_rerunning_is_a_new_attempt_of_a_completed_run(hub: Hub):
     run = plant(
         hub, jobs=[{"name": "build", "conclusion": "failure"}, {"name": "docs", "conclusion": "success"}]
@@ -116,6 +120,7 @@ def test_act_04_rerunning_is_a_new_attempt_of_a_completed_run(hub: Hub):
     assert repository.get_workflow_run(run).rerun_failed_jobs() is True
 
 
+@pytest.mark.long
 def test_act_05_dispatches_answer_nothing(hub: Hub):
     answer = hub.post("dispatches", {"event_type": "heal", "client_payload": {"a": 1}})
     assert (answer.status_code, answer.content) == (204, b"")
@@ -125,6 +130,7 @@ def test_act_05_dispatches_answer_nothing(hub: Hub):
     assert hub.post("dispatches", {"event_type": "heal", "client_payload": payload}).status_code == 422
 
 
+@pytest.mark.long
 def test_log_01_log_addresses_expire_and_refuse_api_tokens(hub: Hub):
     run = plant(hub)
     place = f"actions/jobs/{run['jobs'][0]['id']}/logs"
@@ -191,6 +197,7 @@ def test_hooks_to_other_machines_are_refused(hub: Hub):
     assert hub.post("hooks", {"config": {"url": "http://example.org/hook"}}).status_code == 422
 
 
+@pytest.mark.long
 def test_run_on_a_tag_waits_while_its_jobs_end_one_by_one(hub: Hub):
     run = plant(hub, tag="v7.0", run_name="Publish 7.0", status="waiting")
     assert (run["head_branch"], run["name"], run["display_title"]) == ("v7.0", *["Publish 7.0"] * 2)

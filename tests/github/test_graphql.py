@@ -43,6 +43,7 @@ def test_gql_01_the_right_expected_head_commits(hub: Hub):
     assert hub.get("contents/x.txt?ref=gql-01").status_code == 200
 
 
+@pytest.mark.long
 def test_gql_02_a_stale_expected_head_changes_nothing(hub: Hub):
     head = hub.branch("gql-02")
     done = commit_on(hub, "gql-02", hub.head())
@@ -84,6 +85,7 @@ def test_gql_04_update_refs_compares_by_value(hub: Hub):
     assert hub.get("git/ref/heads/gql-04-new").status_code == 404
 
 
+@pytest.mark.long
 def test_gql_05_update_refs_is_all_or_nothing(hub: Hub):
     head = hub.branch("gql-05")
     child = hub.commit(head, "child")
@@ -116,6 +118,7 @@ def suggested(hub: Hub, **rest: Any) -> list[str]:
     return [node["login"] for node in found["data"]["repository"]["suggestedActors"]["nodes"]]
 
 
+@pytest.mark.long
 def test_gql_07_the_coding_agent_leads_the_suggested_actors(hub: Hub):
     assert suggested(hub)[0] == "copilot-swe-agent"
     hub.steer(f"/repositories/{hub.repository}", {"copilot": False}, "PATCH")
@@ -148,6 +151,7 @@ def test_a_query_reads_repository_issue_and_pull_request(hub: Hub):
     assert repository["pullRequest"]["closingIssuesReferences"]["nodes"] == [{"number": issue["number"]}]
 
 
+@pytest.mark.long
 def test_pygithub_sees_graphql_refusals_as_its_exceptions(hub: Hub):
     repository = hub.pygithub()
     requester = repository.requester
@@ -165,6 +169,7 @@ def test_pygithub_sees_graphql_refusals_as_its_exceptions(hub: Hub):
     assert caught.value.data["errors"][0]["type"] == "STALE_DATA"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["closeIssue", "deleteIssue"])
 def test_issue_mutations_need_their_rights(hub: Hub, name: str):
     issue = hub.issue()

@@ -12,6 +12,7 @@ import pytest
 from tests.integration.standin import Hub
 
 
+@pytest.mark.long
 def test_http_01_a_write_without_authorization_is_401(hub: Hub):
     answer = hub.post("issues", {"title": "x"}, token="")
     assert (answer.status_code, answer.json()["message"]) == (401, "Requires authentication")
@@ -41,6 +42,7 @@ def test_http_04_malformed_json_is_400(hub: Hub):
     assert (answer.status_code, answer.json()["message"]) == (400, "Problems parsing JSON")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("method", "path", "body", "status"),
     [

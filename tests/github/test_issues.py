@@ -105,6 +105,7 @@ def test_iss_11_since_looks_at_updated_at(hub: Hub):
     assert old not in found
 
 
+@pytest.mark.long
 def test_iss_12_links_are_absolute_and_keep_the_filter(hub: Hub):
     for _ in range(5):
         hub.issue(labels=["twelve"])
@@ -150,6 +151,7 @@ def test_iss_15_reasons_are_kept_and_reopening_clears_the_closing(hub: Hub, reas
     assert (opened["state"], opened["state_reason"], opened["closed_at"]) == ("open", "reopened", None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("body", [{"state": "gone"}, {"state": "closed", "state_reason": "tired"}])
 def test_iss_16_unknown_states_and_reasons_are_422(hub: Hub, body: dict[str, str]):
     number = hub.issue()["number"]
@@ -175,6 +177,7 @@ def test_iss_18_patch_changes_only_what_it_names_and_replaces_labels(hub: Hub):
     assert [label["name"] for label in replaced["labels"]] == ["c"]
 
 
+@pytest.mark.long
 def test_iss_19_the_last_of_two_writers_wins(hub: Hub):
     number = hub.issue()["number"]
     tag = {"If-Match": hub.get(f"issues/{number}").headers["etag"]}
@@ -183,6 +186,7 @@ def test_iss_19_the_last_of_two_writers_wins(hub: Hub):
     assert hub.get(f"issues/{number}").json()["body"] == "two"
 
 
+@pytest.mark.long
 def test_iss_20_labels_are_added_and_removed_one_by_one(hub: Hub):
     number = hub.issue(labels=["one"])["number"]
     added = hub.post(f"issues/{number}/labels", ["two"])
@@ -205,6 +209,7 @@ def test_iss_21_unknown_assignees_fail_on_create_and_are_ignored_when_added(hub:
     assert [user["login"] for user in added.json()["assignees"]] == ["alice", "trent"]
 
 
+@pytest.mark.long
 def test_iss_22_comments_are_listed_oldest_first_and_can_be_edited(hub: Hub):
     number = hub.issue()["number"]
     first = hub.post(f"issues/{number}/comments", {"body": "first"})
@@ -236,12 +241,14 @@ def test_iss_24_unknown_numbers_and_pulls_of_issues_are_404(hub: Hub):
     assert hub.get(f"pulls/{hub.issue()['number']}").status_code == 404
 
 
+@pytest.mark.long
 def test_iss_25_issues_and_pull_requests_share_one_sequence(hub: Hub):
     first = hub.issue()["number"]
     assert hub.pull("iss-25")["number"] == first + 1
     assert hub.issue()["number"] == first + 2
 
 
+@pytest.mark.long
 def test_iss_26_a_sub_issue_is_named_by_id_and_has_one_parent(hub: Hub):
     parent, other, child = hub.issue(), hub.issue(), hub.issue()
     assert (
@@ -316,6 +323,7 @@ def test_srch_03_search_has_its_own_resource(hub: Hub):
     assert hub.get("issues").headers["x-ratelimit-resource"] == "core"
 
 
+@pytest.mark.long
 def test_pygithub_walks_an_issue_through_its_life(hub: Hub):
     repository = hub.pygithub()
     issue = repository.create_issue("through PyGithub", "body", labels=["py"], assignees=["alice"])

@@ -17,6 +17,7 @@ from tests.github.server import Options, serve
 from tests.integration.standin import PATIENCE, ROOT
 
 
+@pytest.mark.long
 async def test_it_runs_inside_a_trio_program_on_a_clock_of_its_own():
     async with (
         serve(Options(clock=lambda: 1_800_000_000.0)) as standin,
@@ -56,6 +57,7 @@ async def test_a_temporary_repository_is_gone_afterwards_and_a_named_one_stays(t
         pass
 
 
+@pytest.mark.long
 def test_tokens_are_not_in_its_representation():
     async def look() -> str:
         async with serve() as standin:
@@ -64,6 +66,7 @@ def test_tokens_are_not_in_its_representation():
     assert trio.run(look)
 
 
+@pytest.mark.long
 async def test_the_repository_on_disk_is_sound_git(tmp_path: Path):
     async with serve(Options(directory=tmp_path)) as standin:
         head = await standin.world.first_repository.git.ref("refs/heads/main")

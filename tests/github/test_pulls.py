@@ -11,6 +11,7 @@ def open_pull(hub: Hub, head: str, base: str = "main"):
     return hub.post("pulls", {"title": "t", "head": head, "base": base})
 
 
+@pytest.mark.long
 def test_pr_01_a_draft_is_created_with_everything(hub: Hub):
     sha = hub.branch("pr-01")
     answer = hub.post(
@@ -32,6 +33,7 @@ def test_pr_02_no_commits_between_is_422(hub: Hub):
     assert answer.json()["errors"][0]["message"] == "No commits between main and pr-02"
 
 
+@pytest.mark.long
 def test_pr_03_one_open_pull_request_per_head_and_base(hub: Hub):
     hub.pull("pr-03")
     answer = open_pull(hub, "pr-03")
@@ -40,6 +42,7 @@ def test_pr_03_one_open_pull_request_per_head_and_base(hub: Hub):
     assert answer.json()["errors"][0]["message"] == f"A pull request already exists for {owner}:pr-03."
 
 
+@pytest.mark.long
 def test_pr_04_unknown_branches_are_invalid_fields(hub: Hub):
     hub.branch("pr-04")
     for head, base, field in [("suppress", "main", "head"), ("pr-04", "never", "base")]:
@@ -107,6 +110,7 @@ def test_pr_09_labels_comments_and_assignees_go_through_issues(hub: Hub):
     assert (pull["comments"], [user["login"] for user in pull["assignees"]]) == (1, ["alice"])
 
 
+@pytest.mark.long
 def test_pr_10_labels_and_people_in_the_body_are_ignored(hub: Hub):
     pull = hub.pull("pr-10", labels=["x"], assignees=["alice"], reviewers=["alice"])
     assert (pull["labels"], pull["assignees"], pull["requested_reviewers"]) == ([], [], [])
@@ -175,6 +179,7 @@ def test_a_person_merges_and_the_named_issue_closes(hub: Hub):
     assert hub.get("contents/merging.txt").status_code == 200
 
 
+@pytest.mark.long
 def test_chk_01_a_commit_without_reports_is_pending(hub: Hub):
     sha = hub.commit(None, "nobody tested this")
     status = hub.get(f"commits/{sha}/status").json()

@@ -58,6 +58,7 @@ def test_ref_04_of_twelve_updates_to_siblings_exactly_one_wins(hub: Hub):
     assert sorted(answer.status_code for answer in answers) == [200] + [422] * 11
 
 
+@pytest.mark.long
 def test_ref_05_an_update_to_the_present_value_is_200(hub: Hub):
     sha = hub.branch("ref-05")
     assert hub.patch("git/refs/heads/ref-05", {"sha": sha, "force": False}).status_code == 200
@@ -79,12 +80,14 @@ def test_ref_07_a_missing_ref_is_422_to_write_and_404_to_read(hub: Hub):
     assert hub.get("git/ref/heads/never").status_code == 404
 
 
+@pytest.mark.long
 def test_ref_08_a_deleted_name_can_be_created_again(hub: Hub):
     sha = hub.branch("ref-08")
     assert hub.delete("git/refs/heads/ref-08").status_code == 204
     assert create(hub, "refs/heads/ref-08", sha).status_code == 201
 
 
+@pytest.mark.long
 def test_ref_09_reading_is_exact_and_matching_is_by_prefix(hub: Hub):
     hub.branch("ref-09-long")
     assert hub.get("git/ref/heads/ref-09").status_code == 404
@@ -104,6 +107,7 @@ def test_ref_09_matching_refs_come_without_pages(hub: Hub):
     assert len(list(hub.pygithub().get_git_matching_refs("many/"))) == 35
 
 
+@pytest.mark.long
 def test_ref_10_a_namespace_of_ones_own_works_like_branches(hub: Hub):
     first = hub.commit(None, "first")
     second = hub.commit(first, "second")
@@ -159,6 +163,7 @@ def test_ref_12_a_name_and_a_folder_of_that_name_exclude_each_other(hub: Hub):
     assert (above.status_code, "Reference already exists" in message(above)) == (422, False)
 
 
+@pytest.mark.long
 def test_ref_13_slashes_may_be_percent_encoded(hub: Hub):
     hub.branch("ref/13")
     assert hub.get("git/ref/heads%2Fref%2F13").status_code == 200
@@ -212,6 +217,7 @@ def test_git_02_the_same_commit_twice_is_the_same_sha(hub: Hub):
     assert other.json()["sha"] != first.json()["sha"]
 
 
+@pytest.mark.long
 def test_git_03_a_null_sha_deletes_and_the_base_keeps_the_rest(hub: Hub):
     files = [{"path": path, "mode": "100644", "content": path} for path in ("one", "two", "dir/three")]
     full = hub.post("git/trees", {"tree": files}).json()["sha"]
@@ -221,6 +227,7 @@ def test_git_03_a_null_sha_deletes_and_the_base_keeps_the_rest(hub: Hub):
     assert [entry["path"] for entry in listed if entry["type"] == "blob"] == ["dir/three", "two"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wrong", ["tree", "parents"])
 def test_git_04_unknown_trees_and_parents_are_refused(hub: Hub, wrong: str):
     tree = hub.get(f"git/commits/{hub.head()}").json()["tree"]["sha"]

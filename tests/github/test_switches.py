@@ -37,6 +37,7 @@ def lost(hub: Hub, title: str) -> None:
             )
 
 
+@pytest.mark.long
 def test_flt_01_an_answer_is_lost_after_the_act(hub: Hub):
     hub.fault("FLT-01", method="POST", path="/issues$")
     lost(hub, "flt-01")
@@ -133,6 +134,7 @@ def test_rte_02_the_secondary_limit_does_nothing(hub: Hub, status: int, wait: in
     assert "rte-02" not in titles(hub)
 
 
+@pytest.mark.long
 def test_rte_03_too_many_creations_a_minute_or_an_hour_are_refused(hub: Hub):
     hub.fault("RTE-03", per_minute=2, per_hour=5)
     hub.steer("/limits", {})
@@ -150,6 +152,7 @@ def test_rte_03_too_many_creations_a_minute_or_an_hour_are_refused(hub: Hub):
     assert comment(1) == [201]
 
 
+@pytest.mark.long
 def test_rte_04_search_and_graphql_have_their_own_buckets(hub: Hub):
     hub.fault("RTE-04")
     hub.steer("/limits", {"limits": {"search": 2}})
@@ -192,6 +195,7 @@ def test_sta_02_an_empty_repository_has_no_git(hub: Hub):
     assert hub.get("/repos/acme/empty/git/ref/heads/main").status_code == 200
 
 
+@pytest.mark.long
 def test_sta_03_a_renamed_repository_redirects_on_the_same_host(hub: Hub):
     issue = hub.issue()["number"]
     hub.fault("STA-03", name="moved")
@@ -205,6 +209,7 @@ def test_sta_03_a_renamed_repository_redirects_on_the_same_host(hub: Hub):
     assert hub.get("").status_code == 200
 
 
+@pytest.mark.long
 def test_sta_04_an_archived_repository_is_read_only(hub: Hub):
     hub.fault("STA-04")
     answer = hub.post("issues", {"title": "x"})
@@ -249,6 +254,7 @@ def suggested(hub: Hub, token: str) -> list[str]:
     return [node["login"] for node in found["data"]["repository"]["suggestedActors"]["nodes"]]
 
 
+@pytest.mark.long
 def test_prm_02_installations_cannot_assign_the_coding_agent(hub: Hub):
     made = hub.steer("/tokens", {"kind": "installation"})
     token = made["token"]
@@ -277,6 +283,7 @@ def test_cpl_01_the_agent_is_assigned_by_its_bot_login_only(hub: Hub):
     )
 
 
+@pytest.mark.long
 def test_pag_01_an_insert_between_pages_repeats_and_misses_none(hub: Hub):
     made = {hub.issue(labels=["pag"])["number"] for _ in range(6)}
     hub.fault("PAG-01", path="/issues$")
@@ -290,6 +297,7 @@ def test_pag_01_an_insert_between_pages_repeats_and_misses_none(hub: Hub):
     assert len(set(seen)) == len(seen) - 1
 
 
+@pytest.mark.long
 def test_tim_01_times_are_whole_seconds_and_updates_move_them(hub: Hub):
     number = hub.issue()["number"]
     last = ""
@@ -314,6 +322,7 @@ def test_log_01_the_life_of_a_log_address_can_be_shortened(hub: Hub):
     assert hub.http.get(location).status_code == 403
 
 
+@pytest.mark.long
 def test_srch_the_lag_of_search_is_a_switch(hub: Hub):
     hub.fault("SRCH", seconds=500)
     number = hub.issue(title="late bloomer")["number"]
@@ -324,6 +333,7 @@ def test_srch_the_lag_of_search_is_a_switch(hub: Hub):
     assert [issue["number"] for issue in hub.get(query).json()["items"]] == [number]
 
 
+@pytest.mark.long
 def test_a_transferred_issue_redirects_to_its_new_place(hub: Hub):
     hub.steer("/repositories", {"full_name": "acme/other"})
     number = hub.issue(title="moving")["number"]
@@ -340,6 +350,7 @@ def test_a_revoked_token_is_bad_credentials(hub: Hub):
     assert hub.get("/user", token=token).status_code == 401
 
 
+@pytest.mark.long
 def test_a_token_without_contents_files_issues_but_writes_no_refs(hub: Hub):
     given = {"login": "fleet-bot", "kind": "fine-grained", "permissions": {"issues": "write"}}
     token = hub.steer("/tokens", given)["token"]
@@ -373,6 +384,7 @@ def test_an_unknown_switch_is_refused_by_name(hub: Hub):
     assert (answer.status_code, "XYZ-99" in answer.json()["message"]) == (422, True)
 
 
+@pytest.mark.long
 def test_limits_refuse_only_when_strict(hub: Hub):
     hub.steer("/limits", {"limits": {"core": 3}})
     assert [hub.get("").status_code for _ in range(5)] == [200] * 5

@@ -24,10 +24,12 @@ def test_raw_inputs_keep_their_signatures_and_groups(kind):
     check_names(kind)
 
 
+@pytest.mark.long
 def test_every_tenth_stack_trace_keeps_its_names():
     check_names("trace", step=10)
 
 
+@pytest.mark.long
 def test_each_new_name_has_a_reason_and_its_kind_is_in_the_changelog():
     changelog = " ".join((ROOT / "CHANGELOG.md").read_text().split())
     since_freeze = changelog.partition("## 0.2.0")[0]

@@ -32,6 +32,7 @@ def test_every_command_has_a_heading_and_every_option_has_a_description():
         assert not option or option in re.split(r"[ ,]+", " ".join(described)), entry
 
 
+@pytest.mark.long
 def test_every_setting_has_a_row_and_follows_the_rule_for_variables():
     sections = read_sections("settings.md")
     for key, setting in SETTINGS.items():

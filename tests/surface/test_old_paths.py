@@ -56,6 +56,7 @@ def test_library_loads_no_finder():
     assert run(f"import sys, {library}; print('aggregator.upgrade.names' in sys.modules)") == "False"
 
 
+@pytest.mark.long
 def test_each_verb_names_the_present_file_of_its_function():
     verbs = [make_parser()]
     for verb in verbs:

@@ -13,6 +13,7 @@ def http_to(view):
     return httpx.AsyncClient(transport=httpx.ASGITransport(view.application), base_url="http://node")
 
 
+@pytest.mark.long
 async def test_answers_have_the_old_fields(tmp_path):
     async with http_to(some_view(tmp_path)) as http:
         for path, number in (("errors", 2), ("bundles", 2), ("issues", 3)):

@@ -87,6 +87,7 @@ def test_tests_that_fail_without_the_one_that_names_an_old_issue_get_their_own()
     assert [each.issue.open for each in project.github.issues.values()] == [False, False]
 
 
+@pytest.mark.long
 def test_old_issue_of_a_docker_build_keeps_one_reason_and_hides_no_other():
     project = upgraded("a script in a Docker build")
     output = project.story.output

@@ -86,6 +86,7 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
     assert layout(stored(release, tmp_path)) == layout(tmp_path / "new.db")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("release", "kinds"),
     [

@@ -22,6 +22,7 @@ from node.upgrade.fleet import keep_port
 from tests.upgrade.stored import RELEASES, unpack
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES)
 def test_markers_and_claims_name_the_same_issues(release, tmp_path):
     before = unpack(release, tmp_path)

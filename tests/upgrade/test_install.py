@@ -3,6 +3,8 @@
 import re
 import subprocess
 
+import pytest
+
 from tests.fleet.harness import ROOT
 
 
@@ -23,6 +25,7 @@ def upgrade(home, version, *, running, starts):
     )
 
 
+@pytest.mark.long
 def test_the_previous_program_stays_until_a_new_one_has_started(tmp_path):
     for version, running, starts, status, previous in (
         ("1", False, False, 0, {}),

@@ -242,6 +242,7 @@ def test_service_behind_a_proxy_keeps_its_secrets_and_does_not_print_them(node, 
         assert proxy.get(f"/?{query}", headers=headers).status_code == 303
 
 
+@pytest.mark.long
 def test_wrong_options_name_their_remedy(node, operator):
     assert [parse_listen(each) for each in ("", "81", "[::1]:82")] == [
         ("127.0.0.1", 7780),

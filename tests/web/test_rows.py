@@ -43,6 +43,7 @@ def list_page(rows_by_state, repositories=()):
     return render(pages.errors(node, request), request, "read").body.decode()
 
 
+@pytest.mark.long
 def test_row_names_its_repository_only_if_the_fleet_has_several():
     assert "acme/shop" not in list_page({"active": [ROW]}, ["acme/shop"])
     assert "acme/shop" in list_page({"active": [ROW]}, ["acme/shop", "acme/billing"])

@@ -31,6 +31,7 @@ def test_idle_polls_cost_nothing_and_write_nothing(ci, shop):
     assert {each["status"] for each in shop.requests()[before:]} == {304}
 
 
+@pytest.mark.long
 def test_etag_holds_for_one_token_only(ci, shop):
     known = {"If-None-Match": shop.github.get("actions/runs").headers["etag"]}
     assert shop.github.get("actions/runs", headers=known).status_code == 304

@@ -377,6 +377,7 @@ def test_missing_permissions_are_named(live, shop):
     assert (ran.json["refs_left"], ran.json["issue_left"]) == ([], shop.issue(1)["title"])
 
 
+@pytest.mark.long
 def test_wrong_name_and_wrong_token_get_a_remedy(live):
     assert "Check the repository's name" in live.run(live="acme/misspelled").out
     live.token = "revoked-long-ago"

@@ -47,7 +47,6 @@ def test_failure_that_returns_after_a_merge_gets_a_new_pull_request_and_a_flaky_
     )
 
 
-@pytest.mark.long
 @needs_sandbox
 def test_failure_on_a_release_branch_gets_a_draft_against_that_branch_after_a_comment(start, shop):
     def pulls():

@@ -72,6 +72,7 @@ def the_pull(shop: Shop, **wanted: object) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.long
 def test_missing_package_gets_a_draft_that_becomes_ready(shop: Shop, start: Start, index: str) -> None:
     shop.hub.steer("/commits", {"repository": shop.name, "files": FILES})
     node = start(**settings(shop, index), program=EAGER)

@@ -79,6 +79,7 @@ async def test_errors_are_listed_with_state_reason_and_issue(tmp_path: Path):
     assert filed.issue.url == "https://github.com/acme/shop/issues/12"
 
 
+@pytest.mark.long
 async def test_the_node_filters_and_limits_errors(tmp_path: Path):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         for wanted, numbers in (
@@ -186,6 +187,7 @@ async def test_no_two_answers_contradict_each_other_about_any_error(tmp_path: Pa
     assert (status.errors, status.filing.pending) == (len(state), len(waiting))
 
 
+@pytest.mark.long
 async def test_an_error_that_is_due_tells_why_it_gets_no_issue(tmp_path: Path):
     view = some_view(tmp_path)
     view.github.token = None
@@ -217,6 +219,7 @@ async def test_no_error_is_due_during_a_panic(tmp_path: Path):
     assert (verdict.state, verdict.reason) == ("waiting", Reason.STOPPED)
 
 
+@pytest.mark.long
 async def test_an_error_is_due_again_as_soon_as_its_obstacle_is_removed(tmp_path: Path):
     """The next run may be 15 minutes away."""
     view = some_view(tmp_path)
@@ -276,6 +279,7 @@ async def test_show_has_the_samples_without_their_secrets(tmp_path: Path):
     assert "sk-0123456789abcdef" not in str(detail.records)
 
 
+@pytest.mark.long
 async def test_show_has_the_last_lines_of_a_long_log(tmp_path: Path):
     view, logs = some_view(tmp_path), [f"line {number}" for number in range(300)]
     view.keep(2, msgspec.msgpack.encode({"message": "a", "logs": logs}))
@@ -295,6 +299,7 @@ async def test_error_can_be_named_by_an_unambiguous_prefix(tmp_path: Path):
         assert (await ask(client.show, "s1-ab")).errors[0].total == 1
 
 
+@pytest.mark.long
 async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
@@ -312,6 +317,7 @@ async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
         assert (await ask(client.show, name(2))).records == [{"message": "text"}]
 
 
+@pytest.mark.long
 async def test_a_dry_run_applies_the_limit_to_each_repository(tmp_path: Path):
     view = FakeView(tmp_path, ON + 'routes = { web = "acme/web" }\n')
     view.count(*[tally(number, 5, service="web" if number > 25 else "shop") for number in range(1, 31)])
@@ -332,6 +338,7 @@ async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):
     assert view.last is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("muted", "other"), [(name(2), name(3)), (name(3), name(2))])
 async def test_a_mute_survives_a_merge_and_a_split(tmp_path: Path, muted: str, other: str):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
@@ -396,6 +403,7 @@ async def test_a_decision_takes_effect_and_is_recorded(tmp_path: Path):
         assert view.audit == [decision.action]
 
 
+@pytest.mark.long
 async def test_merged_errors_share_one_issue_until_split(tmp_path: Path):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         await ask(client.decide, DecisionRequest(action="merge", subject=name(2), other=name(3)))
@@ -435,6 +443,7 @@ async def test_unmute_names_the_remedy_if_the_issue_was_closed_as_not_planned(tm
             await ask(client.decide, DecisionRequest(action="unmute", subject=name(3)))
 
 
+@pytest.mark.long
 async def test_statistics_add_up(tmp_path: Path):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         stats = await ask(client.stats)
@@ -451,6 +460,7 @@ async def test_issues_and_due_errors_are_listed(tmp_path: Path):
     assert (due.group, due.count, due.due_since) == (name(2), 5, rfc3339(NOW))
 
 
+@pytest.mark.long
 async def test_a_reload_takes_the_new_values_and_names_what_needs_a_restart(tmp_path: Path):
     view = some_view(tmp_path)
     config = tmp_path / "config.toml"
@@ -475,6 +485,7 @@ async def test_bug_in_one_request_affects_no_other(tmp_path: Path, monkeypatch: 
         assert await ask(client.errors)
 
 
+@pytest.mark.long
 async def test_a_request_that_is_too_large_or_no_json_is_refused(tmp_path: Path):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         transport = httpx.AsyncHTTPTransport(uds=str(client.socket), verify=False)

@@ -39,6 +39,7 @@ async def rows_of(view):
     return [msgspec.json.decode(row, type=ErrorRow) for row in rows]
 
 
+@pytest.mark.long
 async def test_dry_run_plans_one_issue_before_any_tick(tmp_path):
     view = FakeView(tmp_path)
     strike(view, range(30))
@@ -49,6 +50,7 @@ async def test_dry_run_plans_one_issue_before_any_tick(tmp_path):
     )
 
 
+@pytest.mark.long
 async def test_each_error_has_a_row_with_the_issue_of_the_outage(tmp_path):
     view = FakeView(tmp_path)
     strike(view, range(7))

@@ -211,6 +211,7 @@ async def test_search_covers_context_tags_routes_and_logs_of_each_entrance(shop)
         await shop.check({text: list(numbers) for text in texts})
 
 
+@pytest.mark.long
 async def test_secrets_and_variables_of_the_process_are_not_found(shop):
     context = {"api_key": "opensesame", "env": {"LANG": "klingon"}, "python": "3.12.4", "pid": 48213}
     context["command"] = "python import.py --batch 7001"

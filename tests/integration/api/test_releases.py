@@ -28,6 +28,7 @@ async def shop(tmp_path):
     return await Deploys(tmp_path, FakeClock(NOON)).start()
 
 
+@pytest.mark.long
 @PAUSES
 async def test_the_errors_of_a_release_are_sorted_into_four_groups(shop, pause):
     await shop.fail("2.4.0", 1, 2, 3, count=9)
@@ -99,6 +100,7 @@ async def test_an_issue_that_is_older_than_the_counts_dates_its_error(shop):
     assert await shop.groups("2.5.0") == {"new": [2], "known": [1, 3]}
 
 
+@pytest.mark.long
 @PAUSES
 async def test_an_error_that_an_older_release_or_none_also_has_is_not_new(shop, pause):
     await shop.fail("2.5.0", 1, 2, 3)
@@ -169,6 +171,7 @@ async def test_a_closed_issue_returns_against_a_release_only_if_it_was_fixed(sho
     assert await shop.groups("2.5.0") == {"returned": [1, 3], "known": [2]}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wait", [5, 300])
 async def test_a_canary_fails_within_the_grace_of_a_closing_and_the_next_release_passes(shop, wait):
     await shop.fail("2.4.0", 1)

@@ -28,6 +28,7 @@ def world(tmp_path):
     return World(tmp_path)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", [HOUR, DAY])
 async def test_rising_errors_come_first_then_new_ones(world, step):
     for ago, count in enumerate((300, 40, 5, 1)):
@@ -261,6 +262,7 @@ async def test_search_finds_what_people_paste(world):
         assert await world.found(text=search_text(words)) == [], words
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["service", "release", "machine", "environment"])
 async def test_mistyped_filter_does_not_say_that_all_is_well(world, key):
     world.occur(1, 1, releases={"2.1.0": 1})

@@ -51,6 +51,7 @@ def test_template_is_a_valid_workflow_that_gives_the_shell_no_names(folder):
     assert "$(id)" not in scripts
 
 
+@pytest.mark.long
 def test_password_in_the_package_address_gets_a_warning(folder, capsys):
     for address, is_warned in (
         ("git+https://x:pw@example.org/a", True),
@@ -79,6 +80,7 @@ def test_only_the_job_that_cannot_write_gets_secrets_and_the_sandbox(folder):
         assert profile_or_command in text
 
 
+@pytest.mark.long
 def test_git_gets_the_token_of_a_private_copy_and_nothing_prints_or_stores_it(folder, tmp_path):
     workflow = YAML(typ="safe", pure=True).load(template(CLI, fix=True).text)
     install, token = workflow["jobs"]["fix"]["steps"][1]["run"], "the-token-of-the-copy"
@@ -102,6 +104,7 @@ def test_git_gets_the_token_of_a_private_copy_and_nothing_prints_or_stores_it(fo
     assert not any(token.encode() in each.read_bytes() for each in tmp_path.rglob("*") if each.is_file())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("content", "why"),
     [

@@ -496,6 +496,7 @@ async def test_wrong_usage_exits_with_two(tmp_path: Path):
         assert (await home.run(*line.split())).code == 2, line
 
 
+@pytest.mark.long
 def test_every_command_has_a_function_for_its_options() -> None:
     found = verbs(make_parser())
     assert len(found) > 30

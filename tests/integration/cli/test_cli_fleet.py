@@ -108,6 +108,7 @@ async def test_join_hides_the_log_of_the_network_library(tmp_path: Path):
     assert "multiselect" not in ran.err.lower()
 
 
+@pytest.mark.long
 async def test_join_names_another_network_key(tmp_path: Path):
     alice, other = founded(tmp_path / "alice"), founded(tmp_path / "other")
     async with listening(other) as network:
@@ -224,6 +225,7 @@ def test_invite_refuses_an_address_that_others_cannot_reach(tmp_path: Path, addr
     assert (ran.code, "cannot reach" in ran.err) == (2, True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "address", ["4001", "/ip4/192.0.2.1/udp/4001", "192.0.2.1:0", "/ip4/192.0.2.1/tcp/4001/p2p/nobody"]
 )
@@ -255,6 +257,7 @@ def test_invite_offers_the_announced_addresses(tmp_path: Path):
     assert named == [f"/dns/shop.example/tcp/4001/p2p/{alice.fleet.member.peer}"]
 
 
+@pytest.mark.long
 def test_invite_without_a_usable_address_names_the_remedy(tmp_path: Path):
     alice = founded(tmp_path / "alice")
     for listen, remedy in (
@@ -266,6 +269,7 @@ def test_invite_without_a_usable_address_names_the_remedy(tmp_path: Path):
         assert (ran.code, remedy in ran.err) == (1, True)
 
 
+@pytest.mark.long
 def test_only_the_machine_with_the_fleet_key_can_invite(tmp_path: Path):
     alice, bob = founded(tmp_path / "alice"), CommandLine(tmp_path / "bob")
     assert bob.do(invite).code == 1

@@ -185,6 +185,7 @@ def test_the_last_log_lines_are_sent_in_order(
     assert done.stderr.splitlines()[:logged] == [f"line {number}" for number in range(logged)]
 
 
+@pytest.mark.long
 def test_warnings_without_a_handler_are_still_printed(tmp_path: Path, node: FakeNode) -> None:
     code = "import logging, aggregator; aggregator.install(); logging.getLogger('a').warning('seen %s', 'once')"
     assert run(tmp_path, code).stderr == "seen once\n"
@@ -312,6 +313,7 @@ def test_only_the_standard_library_is_needed(tmp_path: Path, node: FakeNode) -> 
     assert node.records[0]["context"]["answer"] == 42
 
 
+@pytest.mark.long
 def test_import_loads_no_other_modules(tmp_path: Path) -> None:
     code = "import sys; before = set(sys.modules); import aggregator; print(sorted(set(sys.modules) - before))"
     assert run(tmp_path, code).stdout == "['aggregator']\n"

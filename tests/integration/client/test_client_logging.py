@@ -325,6 +325,7 @@ def test_loguru_before_version_0_8_logs_and_reports_errors(tmp_path: Path, node:
     assert (record["message"], record["fingerprint"][0]) == ("Ann has not paid", "{} has not paid")
 
 
+@pytest.mark.long
 def test_packages_in_a_zip_file_get_their_hooks(tmp_path: Path) -> None:
     with zipfile.ZipFile(tmp_path / "app.zip", "w") as archive:
         archive.writestr("celery/__init__.py", "")

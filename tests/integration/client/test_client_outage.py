@@ -245,6 +245,7 @@ def test_node_receives_the_number_of_dropped_errors_after_it_hung(
     assert sum(record.get("dropped", 0) for record in node.records) == lost
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_errors_go_to_disk_if_the_node_hangs(
     tmp_path: Path, node: FakeNode, monkeypatch: pytest.MonkeyPatch
@@ -271,6 +272,7 @@ def test_the_client_reconnects_if_the_node_is_silent(
     assert_exactly(node, 3)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_errors_wait_in_memory_while_the_spool_is_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -293,6 +295,7 @@ def test_errors_wait_in_memory_while_the_spool_is_full(
     assert dropped() == {}
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_a_flush_tries_a_full_disk_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(outbox, "MEMORY_RECORDS", 5)
@@ -494,6 +497,7 @@ def test_a_storm_becomes_few_records(node: FakeNode) -> None:
     assert len(node.records) < 5_000
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("client")
 def test_a_storm_while_the_node_is_away_needs_little_disk_space(tmp_path: Path) -> None:
     for number in range(3_000):

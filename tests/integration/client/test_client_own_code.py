@@ -31,6 +31,7 @@ def root(tmp_path):
     own_code.name_own_code(())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("installer", "origin", "is_own"),
     [

@@ -172,6 +172,7 @@ def test_capture_sends_the_handled_exception_with_its_context(node: FakeNode) ->
         assert context[name]
 
 
+@pytest.mark.long
 def test_waiting_errors_hold_no_large_texts(node: FakeNode) -> None:
     aggregator.install("shop", hooks=())
     client = api.installed()
@@ -232,6 +233,7 @@ def test_wrong_arguments_raise_nothing(node: FakeNode) -> None:
     assert node.wait_records(1)[-1]["message"] == "still here"
 
 
+@pytest.mark.long
 def test_library_prints_one_line_on_windows_and_does_nothing(tmp_path):
     code = """
         import logging, os, select, sys

@@ -66,6 +66,7 @@ def test_examples_are_short():
         assert len(path.read_text().splitlines()) < LINES, path
 
 
+@pytest.mark.long
 def test_javascript(tmp_path: Path):
     (tmp_path / "main.mjs").write_text(JAVASCRIPT)
     assert (

@@ -134,6 +134,7 @@ def test_a_script_is_critical_if_its_command_was_killed(tmp_path: Path, node: Fa
     assert node.wait_records(1)[0]["severity"] == "critical"
 
 
+@pytest.mark.long
 def test_exec_prints_nothing_if_the_command_succeeds(tmp_path: Path, node: FakeNode) -> None:
     assert execute(tmp_path, "sh", "-c", "echo fine; echo note >&2") == (0, "fine\n", "note\n")
     assert node.connections == 0
@@ -172,6 +173,7 @@ def test_exec_says_that_the_interpreter_of_a_script_is_missing(tmp_path: Path, n
     assert node.wait_records(1)[0]["message"] == "the interpreter in its first line is missing"
 
 
+@pytest.mark.long
 def test_exec_runs_scripts_without_an_interpreter_line(tmp_path: Path, node: FakeNode) -> None:
     (tmp_path / "script").write_text('echo "$1"; echo kept >&$2\n')
     (tmp_path / "script").chmod(0o700)

@@ -96,6 +96,7 @@ def records(tmp_path):
         yield node.records
 
 
+@pytest.mark.long
 def test_each_run_counts_once_however_often_it_is_seen(machine, records):
     machine.crash(1)
     machine.crash(2)
@@ -109,6 +110,7 @@ def test_each_run_counts_once_however_often_it_is_seen(machine, records):
     assert f"--cursor={position(6)}" in machine.cursor().arguments()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("process", ["Main", "Control"])
 def test_a_run_that_has_reported_itself_is_left_out(machine, records, process):
     machine.log(1, "Reported", _PID="7", _COMM="python", AGGREGATOR_STATUS="3")
@@ -129,6 +131,7 @@ def test_only_entries_of_the_manager_are_believed(machine, records):
     assert [each["service"] for each in records] == ["oven2"]
 
 
+@pytest.mark.long
 def test_the_most_specific_choice_decides_from_its_time_on(machine, records):
     machine.choose("oven@.service", units.NO_REPORT)
     machine.choose("oven@2.service")

@@ -144,6 +144,7 @@ def spoil(directory: Path, how: str) -> None:
             key.unlink()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("how", "says"),
     [
@@ -164,6 +165,7 @@ def test_invalid_fleet_file_is_refused_with_a_remedy(tmp_path: Path, how: str, s
     assert str(tmp_path) in str(error.value)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("part", ["id", "network_keys", "member", "length"])
 def test_changed_fleet_file_is_refused(tmp_path: Path, part: str) -> None:
     other = msgspec.json.decode(msgspec.json.encode(founded(tmp_path / "other")))

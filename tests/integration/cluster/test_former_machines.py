@@ -36,6 +36,7 @@ async def test_newcomer_in_an_old_fleet_gets_all_mutes_and_no_former_machine(tmp
         assert len(find_absences(alice.replica, {}, NOW, 0.0, True)) == limits.LATEST_MACHINES + 1
 
 
+@pytest.mark.long
 async def test_proofs_travel_with_pages_and_decisions(tmp_path):
     async with two_nodes(tmp_path) as (_, alice, bob):
         chain = [*proof("a"), *proof("b", voucher="a"), *proof("c", voucher="b")]
@@ -47,6 +48,7 @@ async def test_proofs_travel_with_pages_and_decisions(tmp_path):
         assert bob.pages() == alice.pages()
 
 
+@pytest.mark.long
 async def test_membership_from_gossip_gets_its_retired_voucher(tmp_path):
     async with two_nodes(tmp_path) as (_, alice, bob):
         await alice.take(proof("old"))
@@ -106,6 +108,7 @@ async def test_bans_hold_for_machines_that_are_not_in_memory(tmp_path, monkeypat
         assert roster.search("oucher") == {"voucher": {"voucher"}}
 
 
+@pytest.mark.long
 async def test_members_of_an_earlier_fleet_are_hidden_and_not_deleted(tmp_path):
     async with two_nodes(tmp_path) as (fleet, alice, _):
         await alice.take(proof("new", NOW)[:1])
@@ -140,6 +143,7 @@ async def test_old_protocol_brings_everything_once_and_the_new_one_does_not_spre
         assert not carol.members()
 
 
+@pytest.mark.long
 async def test_names_from_history_are_checked_and_stored_without_gossip(tmp_path):
     async with two_nodes(tmp_path) as (_, alice, bob):
         await alice.take([*crowd(2), Decision("machine", "spot1", "Büro", 2, "spot1")])

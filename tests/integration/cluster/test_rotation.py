@@ -114,6 +114,7 @@ async def test_a_member_cannot_make_a_network_key(tmp_path: Path) -> None:
                 await bob.mesh.rotation.rotate(at_once=True)
 
 
+@pytest.mark.long
 async def test_a_key_that_cannot_be_saved_is_not_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -184,6 +184,7 @@ async def test_samples_of_the_history_pass_from_machine_to_machine(new, autojump
     assert host.ids() == newest
 
 
+@pytest.mark.long
 async def test_oldest_member_keeps_one_copy_of_all_origins_beside_its_own(new, autojump_clock):
     oldest = new()
     oldest.make("own")
@@ -214,6 +215,7 @@ async def test_samples_come_in_batches_and_repeats_cost_nothing(new, autojump_cl
     assert not host.work
 
 
+@pytest.mark.long
 async def test_sample_that_nobody_has_is_sought_ever_less_often(new, autojump_clock):
     holder = new()
     host = new(holder)
@@ -378,6 +380,7 @@ async def test_reader_does_not_wait_for_samples_that_were_erased(new, autojump_c
     assert not host.work["requests"]
 
 
+@pytest.mark.long
 async def test_erased_sample_is_neither_read_nor_passed_on_nor_fetched_nor_kept(new, autojump_clock):
     host = new(unaware := new())
     cutoff = TODAY * DAY * 1000

@@ -23,6 +23,7 @@ async def pair():
     return clock, await Counted(clock).start(), await Counted(clock).start()
 
 
+@pytest.mark.long
 async def test_a_job_becomes_due_although_each_run_had_another_machine():
     clock, old, _ = await pair()
     states = []

@@ -160,6 +160,7 @@ async def test_bad_answer_is_counted(tmp_path, data):
         assert bob.sync.counts["bad_answers"] == 1
 
 
+@pytest.mark.long
 def test_decompression_is_bounded_and_needs_one_whole_stream():
     whole = compress(bytes(LARGEST))
     assert len(decompress(whole)) == LARGEST

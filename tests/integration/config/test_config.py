@@ -128,6 +128,7 @@ def test_bad_values_are_refused(tmp_path: Path) -> None:
             assert "correct-horse" not in found
 
 
+@pytest.mark.long
 def test_a_value_of_another_type_is_refused(tmp_path: Path) -> None:
     for setting in SETTINGS.values():
         (found,) = problems(tmp_path, f"[{setting.section}]\n{setting.name} = [[1]]\n")

@@ -39,6 +39,7 @@ def cli_in(folder, **variables):
     return Cli(folder / "config.toml", folder / "control.sock", Home(folder, **variables).environment())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_usual_files_and_variables_are_imported(tmp_path, monkeypatch, encoding):
     monkeypatch.chdir(tmp_path)

@@ -65,6 +65,7 @@ async def test_a_new_token_is_used_at_once(tmp_path: Path) -> None:
             assert await access.check_token() is Reason.NO_TOKEN
 
 
+@pytest.mark.long
 async def test_the_same_token_keeps_its_client_with_its_rate_limits(tmp_path: Path) -> None:
     async with github_world() as world:
         place = Place(tmp_path, world)
@@ -85,6 +86,7 @@ async def refusal(github: GitHub) -> Reason | None:
     return None
 
 
+@pytest.mark.long
 async def test_a_public_repository_is_allowed_and_refused_again_without_a_restart(
     tmp_path: Path,
 ) -> None:
@@ -103,6 +105,7 @@ async def test_a_public_repository_is_allowed_and_refused_again_without_a_restar
             assert await refusal(access.github) is Reason.REPOSITORY_PUBLIC
 
 
+@pytest.mark.long
 async def test_refused_settings_change_nothing(tmp_path: Path) -> None:
     changes: list[tuple[Callable[[Place], object], str]] = [
         (lambda place: place.write(filing="title = 7\n"), "filing.title is 7"),

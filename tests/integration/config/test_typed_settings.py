@@ -52,6 +52,7 @@ def path(tmp_path):
     return tmp_path / "config.toml"
 
 
+@pytest.mark.long
 def test_file_is_read_and_edited_however_it_was_saved(path):
     for data in saved('# Größe\n[filing]\nlabels = ["défaut"]\n'):
         path.write_bytes(data)

@@ -191,6 +191,7 @@ async def test_foreign_ref_is_not_read_as_a_claim(world: World) -> None:
     assert caught.value.reason is Reason.CLAIM_UNREADABLE
 
 
+@pytest.mark.long
 async def test_a_claim_is_a_commit_without_parent_and_with_one_small_file(world: World) -> None:
     head = await created(world)
     url = f"{world.standin.url}/repos/{SHOP}/git/commits/{head.sha}"
@@ -208,6 +209,7 @@ async def test_token_without_write_access_creates_no_claim(world: World) -> None
     assert await world.asked("POST") == []
 
 
+@pytest.mark.long
 async def test_token_without_permission_for_contents_is_refused(world: World) -> None:
     token = await world.token(login="fleet-bot", kind="fine-grained", permissions={"issues": "write"})
     with pytest.raises(Rejected) as caught:
@@ -215,6 +217,7 @@ async def test_token_without_permission_for_contents_is_refused(world: World) ->
     assert caught.value.reason is Reason.FORBIDDEN
 
 
+@pytest.mark.long
 async def test_empty_repository_is_refused_with_a_reason(world: World) -> None:
     await world.fault("STA-02")
     for call in (CreateClaim(claim()), ReadClaim(SHOP, ROOT)):
@@ -267,6 +270,7 @@ async def test_restored_permission_to_write_is_soon_noticed(world: World) -> Non
     assert await github.perform(CreateClaim(claim())) is not None
 
 
+@pytest.mark.long
 async def test_allowed_public_repository_is_written_to(world: World) -> None:
     await world.control("PATCH", f"/repositories/{SHOP}", private=False)
     assert await world.github(allowed=frozenset({"Acme/Shop"})).perform(CreateClaim(claim())) is not None

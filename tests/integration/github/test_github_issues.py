@@ -43,6 +43,7 @@ async def filed(world: World, **more: Any) -> int:
     return (await world.github().perform(CREATE)).number
 
 
+@pytest.mark.long
 async def test_created_issue_is_returned_as_github_stores_it(world: World) -> None:
     made = await world.github().perform(CREATE)
     assert (made.repository, made.number, made.title, made.body) == (SHOP, 1, "It broke", BODY)
@@ -86,6 +87,7 @@ async def test_rate_limited_issue_is_sent_once_and_counts_as_not_made(
     assert await world.issues() == []
 
 
+@pytest.mark.long
 async def test_secondary_limit_contains_its_waiting_time(world: World) -> None:
     await world.fault("RTE-02", "POST", "*/issues", retry_after=7)
     with pytest.raises(NotSent) as caught:
@@ -108,6 +110,7 @@ async def test_an_issue_that_github_does_not_accept_is_rejected(
     assert "422" in caught.value.text
 
 
+@pytest.mark.long
 async def test_repository_that_has_become_public_is_no_longer_written_to(world: World) -> None:
     github = world.github()
     await github.perform(CREATE)
@@ -155,6 +158,7 @@ async def test_the_list_has_all_issues_with_our_label_and_nothing_else(world: Wo
     assert await github.perform(HighestNumber(SHOP)) == pull["number"]
 
 
+@pytest.mark.long
 async def test_a_list_of_one_page_is_read_as_a_whole(world: World) -> None:
     for number in range(3):
         await world.person("open", title=f"error {number}", labels=[OWN_LABEL])
@@ -198,6 +202,7 @@ async def test_incomplete_list_is_a_failure(world: World) -> None:
         await github.perform(ListIssues(SHOP))
 
 
+@pytest.mark.long
 async def test_an_empty_repository_has_no_highest_number(world: World) -> None:
     assert await world.github().perform(HighestNumber(SHOP)) == 0
 
@@ -277,6 +282,7 @@ async def test_issue_of_a_renamed_repository_is_still_found(world: World) -> Non
     assert (await github.perform(CREATE)).number == number + 1
 
 
+@pytest.mark.long
 async def test_closed_issue_contains_the_account_that_closed_it(world: World) -> None:
     number = await filed(world)
     await world.person("close", number=number, login="alice", state_reason="not_planned")
@@ -286,6 +292,7 @@ async def test_closed_issue_contains_the_account_that_closed_it(world: World) ->
     assert read.closed_at >= read.created_at > 0
 
 
+@pytest.mark.long
 async def test_edit_changes_only_the_given_fields(world: World) -> None:
     number = await filed(world)
     github = world.github()
@@ -323,6 +330,7 @@ async def test_edit_with_a_lost_answer_is_sent_once_and_unsure(world: World, fau
     assert len(await world.asked("PATCH")) == 1
 
 
+@pytest.mark.long
 async def test_comment_is_created_once_and_listed_in_order(world: World) -> None:
     number = await filed(world)
     github = world.github()
@@ -342,6 +350,7 @@ async def test_comment_with_a_lost_answer_is_sent_once_and_unsure(world: World, 
     assert len(await world.asked("POST", "/comments")) == 1
 
 
+@pytest.mark.long
 async def test_no_comment_is_created_without_permission_to_push(world: World) -> None:
     """GitHub would accept the comment. But a stranger may have taken the old name of a renamed repository."""
     number = await filed(world)
@@ -377,12 +386,14 @@ async def test_permissions_of_an_account_are_read(
     assert await world.github().perform(ReadRights(SHOP, "eve")) == Rights(write, triage)
 
 
+@pytest.mark.long
 async def test_unknown_account_has_no_permissions(world: World) -> None:
     github = world.github()
     for login in ("", "nobody-of-that-name", "some-app[bot]"):
         assert await github.perform(ReadRights(SHOP, login)) == Rights()
 
 
+@pytest.mark.long
 async def test_request_with_a_revoked_token_counts_as_not_sent(world: World) -> None:
     github = world.github()
     await github.facts(SHOP)
@@ -392,6 +403,7 @@ async def test_request_with_a_revoked_token_counts_as_not_sent(world: World) -> 
     assert caught.value.reason is Reason.BAD_CREDENTIALS
 
 
+@pytest.mark.long
 async def test_properties_of_the_repository_and_the_login_are_read(world: World) -> None:
     facts = await world.github().facts("ACME/Shop")
     assert (facts.private, facts.archived, facts.has_issues) == (True, False, True)

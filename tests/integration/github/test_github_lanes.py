@@ -65,6 +65,7 @@ async def test_read_that_fails_queues_again_behind_the_others(world):
     assert turns == [*range(10), *[0] * RETRIES]
 
 
+@pytest.mark.long
 async def test_failing_list_leaves_filing_alone(world):
     github = GitHub(world.client(), world.clock, with_lanes=True)
     await world.fault("FLT-03", path="actions/runs$", times=100)
@@ -74,6 +75,7 @@ async def test_failing_list_leaves_filing_alone(world):
     assert (await github.perform(CreateIssue(SHOP, "title", "body", ()))).open
 
 
+@pytest.mark.long
 async def test_rate_limit_holds_for_all_lanes_and_waiting_lists_do_not_prolong_it(world):
     github = GitHub(world.client(), world.clock, with_lanes=True)
     await github.readable(SHOP)

@@ -77,6 +77,7 @@ async def test_write_to_a_server_with_a_wrong_certificate_counts_as_not_sent(tmp
         assert server.asked == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [500, 502, 503, 504])
 async def test_a_write_answered_with_a_server_error_is_sent_once_and_unsure(status: int) -> None:
     async with scripted(
@@ -126,6 +127,7 @@ async def test_refused_connection_counts_as_not_sent() -> None:
     client.close()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [301, 307, 308])
 @pytest.mark.parametrize("method", ["read", "write"])
 async def test_redirect_is_reported_and_not_followed(status: int, method: str) -> None:

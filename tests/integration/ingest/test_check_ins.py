@@ -175,6 +175,7 @@ async def test_monitor_config_becomes_a_schedule(tmp_path):
     assert (found[-1].job, found[-1].seconds) == (("shop", "nightly", "live"), 61)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("contexts", [{}, TRACE])
 async def test_failed_check_in_is_an_error_and_a_resent_one_counts_once(tmp_path, monkeypatch, contexts):
     monkeypatch.setattr(sentry_check_ins, "WAIT", 0.01)
@@ -201,6 +202,7 @@ async def test_exception_stands_for_one_failed_run_of_its_trace(tmp_path, monkey
         assert node.counts() == {"OSError: no tape": 3, FAILED: 1}
 
 
+@pytest.mark.long
 async def test_node_that_stops_counts_the_runs_that_wait_for_an_exception(tmp_path, monkeypatch):
     monkeypatch.setattr(sentry_check_ins, "WAIT", 3_600)
     async with sdk_port(tmp_path) as (node, http, key):
@@ -209,6 +211,7 @@ async def test_node_that_stops_counts_the_runs_that_wait_for_an_exception(tmp_pa
     assert node.counted("acknowledged") == 1
 
 
+@pytest.mark.long
 async def test_longest_run_counts_without_a_margin(tmp_path):
     config = {"schedule": {"type": "crontab", "value": "0 * * * *"}, "max_runtime": 50}
     async with sdk_port(tmp_path) as (node, http, key):

@@ -124,6 +124,7 @@ async def test_an_unfinished_record_is_counted_if_the_client_has_gone(tmp_path: 
         await node.until(lambda: node.refused() == {"malformed": 1})
 
 
+@pytest.mark.long
 async def test_unusual_but_valid_records_are_counted(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         for data in ODD:
@@ -206,6 +207,7 @@ async def test_incomplete_frames_of_a_user_use_bounded_memory(
         assert await quiet.answer() == {"ack": 1}
 
 
+@pytest.mark.long
 async def test_incomplete_frames_of_one_user_affect_no_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

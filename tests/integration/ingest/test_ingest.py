@@ -118,6 +118,7 @@ async def test_first_batch_of_a_session_counts_once_after_a_lost_acknowledgement
         assert node.counts() == {title(1): 3}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("first", [2, 100])
 async def test_a_gap_is_refused_and_ends_the_connection(tmp_path: Path, first: int) -> None:
     async with ingesting(tmp_path) as node:
@@ -129,6 +130,7 @@ async def test_a_gap_is_refused_and_ends_the_connection(tmp_path: Path, first: i
         assert node.counts() == {}
 
 
+@pytest.mark.long
 async def test_records_before_a_gap_are_acknowledged_before_the_error(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -156,6 +158,7 @@ async def test_refused_records_are_settled_with_their_reason_and_the_rest_is_cou
         assert sum(node.refused().values()) == 5
 
 
+@pytest.mark.long
 async def test_dropped_errors_of_a_program_are_counted_once(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -214,6 +217,7 @@ async def test_an_unreadable_frame_uses_up_the_next_number(tmp_path: Path) -> No
         assert node.counts() == {title(1): 2}
 
 
+@pytest.mark.long
 async def test_frames_can_arrive_in_any_pieces(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -257,6 +261,7 @@ async def test_the_node_confirms_a_shape_only_if_the_sender_finds_the_same_value
         assert known.get("shape") == ({"free": [1], "reserved": []} if is_confirmed else None)
 
 
+@pytest.mark.long
 async def test_a_shell_can_report_with_one_line_of_json(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -270,6 +275,7 @@ async def test_a_shell_can_report_with_one_line_of_json(tmp_path: Path) -> None:
         assert node.counts() == {"Error: disk full": 2}
 
 
+@pytest.mark.long
 async def test_all_lines_of_a_client_that_reads_no_answers_are_counted(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -280,6 +286,7 @@ async def test_all_lines_of_a_client_that_reads_no_answers_are_counted(tmp_path:
         assert node.counts() == {"Error: disk full": 3_000}
 
 
+@pytest.mark.long
 async def test_records_without_a_session_are_answered_one_by_one_in_order(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -290,6 +297,7 @@ async def test_records_without_a_session_are_answered_one_by_one_in_order(tmp_pa
         assert node.counts() == {"Error: a": 1, "Error: b": 1}
 
 
+@pytest.mark.long
 async def test_sessions_work_with_json_lines(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -301,6 +309,7 @@ async def test_sessions_work_with_json_lines(tmp_path: Path) -> None:
         assert node.counts() == {"Error: a": 2}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("hello", [{"hello": 1, "session": b"short"}, {"hello": 2, "session": SESSION}])
 async def test_a_bad_hello_is_answered_with_the_expected_values(
     tmp_path: Path, hello: dict[str, object]
@@ -314,6 +323,7 @@ async def test_a_bad_hello_is_answered_with_the_expected_values(
         assert await talker.ended()
 
 
+@pytest.mark.long
 async def test_a_frame_that_is_too_long_ends_the_connection_before_it_is_read(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -325,6 +335,7 @@ async def test_a_frame_that_is_too_long_ends_the_connection_before_it_is_read(tm
         assert "expected 1 to 262144" in (await lines.line())["error"]
 
 
+@pytest.mark.long
 async def test_largest_frame_is_accepted(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -705,6 +716,7 @@ async def test_the_node_reads_no_more_from_a_client_that_does_not_read_its_answe
         assert sum(node.counts().values()) == 4000
 
 
+@pytest.mark.long
 async def test_nothing_is_read_while_the_growing_batch_is_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

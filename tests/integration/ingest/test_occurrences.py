@@ -89,6 +89,7 @@ async def test_error_keeps_a_thousand_while_there_is_space(tmp_path, monkeypatch
         assert (await shop.list()).kept == 1000
 
 
+@pytest.mark.long
 async def test_errors_of_a_storm_keep_only_their_first_occurrences(tmp_path, monkeypatch):
     monkeypatch.setattr(occurrences, "FIRST", 2)
     kinds = [f"Error{letter}" for letter in "ABCDEFGHIJKL"]
@@ -142,6 +143,7 @@ async def test_records_without_room_in_memory_are_only_counted(tmp_path, monkeyp
             assert (await shop.list()).kept == kept
 
 
+@pytest.mark.long
 async def test_occurrence_is_found_by_its_ids_and_tags_but_not_by_a_secret(tmp_path):
     context = {
         "tags": {"GPU": "NVIDIA A10", "token": "s3cr3t99"},
@@ -209,6 +211,7 @@ async def test_row_names_the_cause_and_part_of_a_file_name_finds_it(tmp_path):
     assert row.message == "failed: no bill_INV-2026-7703.pdf"
 
 
+@pytest.mark.long
 async def test_erase_covers_stored_and_waiting_ones_of_its_service(tmp_path):
     async with keeping(tmp_path) as shop:
         await shop.report(
@@ -222,6 +225,7 @@ async def test_erase_covers_stored_and_waiting_ones_of_its_service(tmp_path):
         assert b"flour" not in shop.path.read_bytes()
 
 
+@pytest.mark.long
 async def test_record_from_before_an_erasure_is_not_kept_if_it_arrives_late(tmp_path):
     async with keeping(tmp_path) as shop:
         shop.eraser.add({scope_of_service("mill"): milliseconds(NOW - 60)})
@@ -298,6 +302,7 @@ def test_shares_name_three_values_and_omit_a_tag_whose_values_nearly_all_differ(
     assert find_common(count_tags(tags)) == {"gpu": {"a": 16, "b": 12, "c": 8}}
 
 
+@pytest.mark.long
 async def test_first_occurrence_of_a_release_stays_a_sample_while_the_old_one_goes_on(tmp_path):
     async with keeping(tmp_path) as shop:
         await shop.report(

@@ -32,6 +32,7 @@ sentry_sdk.capture_exception(KeyError("flour"))
 """
 
 
+@pytest.mark.long
 async def test_node_accepts_the_key_of_its_image_beside_its_own(tmp_path):
     async with sdk_receiver(tmp_path) as (_, http, key, receiver):
         for key_hash, expected in ((hash_key(IMAGE_KEY), [200, 200, 403]), ("", [200, 403, 403])):

@@ -42,6 +42,7 @@ def redact_all(sampler: Sampler) -> list[int]:
     return users
 
 
+@pytest.mark.long
 def test_user_who_always_sends_new_errors_displaces_no_samples_of_others() -> None:
     sampler = new_sampler()
     while report(sampler, NOISY, "Noisy").ids:
@@ -60,6 +61,7 @@ def test_expensive_sample_does_not_delay_the_samples_of_another_user() -> None:
     assert redact_all(sampler) == [QUIET, QUIET, NOISY]
 
 
+@pytest.mark.long
 def test_each_service_gets_half_of_the_remaining_space_every_day() -> None:
     def kept(service: str, records: int = 1, day: int = 0) -> int:
         """The number of errors with a sample if the service reports new errors, each `records` times."""

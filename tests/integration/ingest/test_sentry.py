@@ -135,6 +135,7 @@ async def test_bytes_after_the_end_of_a_gzip_body_are_ignored(tmp_path: Path) ->
         assert list(shop.node.counts().values()) == [1]
 
 
+@pytest.mark.long
 async def test_store_endpoint_takes_an_event_and_the_key_in_the_query(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         path = f"/shop/api/1/store/?sentry_key={load_key(shop.node.places.directory)}"
@@ -157,6 +158,7 @@ async def test_event_that_is_sent_twice_counts_once(tmp_path: Path) -> None:
         assert list(shop.node.counts().values()) == [2]
 
 
+@pytest.mark.long
 async def test_a_refused_envelope_leaves_only_the_ids_of_its_events(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -175,6 +177,7 @@ async def test_a_refused_envelope_leaves_only_the_ids_of_its_events(
         assert list(shop.node.counts().values()) == [1]
 
 
+@pytest.mark.long
 async def test_oldest_ids_are_forgotten(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sentry, "REMEMBERED", 2)
     async with receiving(tmp_path) as shop:
@@ -183,6 +186,7 @@ async def test_oldest_ids_are_forgotten(tmp_path: Path, monkeypatch: pytest.Monk
         assert list(shop.node.counts().values()) == [4]
 
 
+@pytest.mark.long
 async def test_answer_comes_when_the_event_is_on_disk(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         shop.node.gate.shut()
@@ -199,6 +203,7 @@ async def test_answer_comes_when_the_event_is_on_disk(tmp_path: Path) -> None:
         assert answers[0].status_code == 200
 
 
+@pytest.mark.long
 async def test_event_that_was_not_stored_may_be_sent_again(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         shop.node.gate.trouble = StoreError(Trouble.FULL, tmp_path)
@@ -225,6 +230,7 @@ async def test_other_items_are_ignored_however_large_they_are(tmp_path: Path) ->
         assert (await shop.send(b"{}\n" + item("sessions", b"{}"))).json() == {}
 
 
+@pytest.mark.long
 async def test_errors_that_an_sdk_lost_are_shown(tmp_path: Path) -> None:
     report = {"discarded_events": [{"reason": "queue_overflow", "category": "error", "quantity": 17}]}
     async with receiving(tmp_path) as shop:
@@ -236,6 +242,7 @@ def read_files(folder: Path) -> bytes:
     return b"".join(path.read_bytes() for path in folder.rglob("*") if path.is_file())
 
 
+@pytest.mark.long
 async def test_secrets_of_an_event_never_reach_the_disk(tmp_path: Path) -> None:
     secret = "gh" + "p_" + "a1B2" * 9
     frame = {"function": "pay", "in_app": True, "vars": {"password": "open sesame", "token": secret}}
@@ -335,6 +342,7 @@ async def test_brotli_without_output_is_refused_when_it_is_too_large(
     assert answer.status_code == 413
 
 
+@pytest.mark.long
 async def test_silent_connections_keep_no_program_out(tmp_path: Path) -> None:
     async with receiving(tmp_path, connections=2) as shop:
         port = cast("int", shop.http.base_url.port)
@@ -385,6 +393,7 @@ async def test_hundreds_of_workers_can_fail_at_once(
         assert list(shop.node.counts().values()) == [400]
 
 
+@pytest.mark.long
 @needs_root
 async def test_full_queue_of_one_user_keeps_no_other_user_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -398,6 +407,7 @@ async def test_full_queue_of_one_user_keeps_no_other_user_out(
             await stream.aclose()
 
 
+@pytest.mark.long
 @needs_root
 async def test_many_connections_of_one_user_displace_none_of_another(tmp_path: Path) -> None:
     async with receiving(tmp_path, connections=3) as shop, await begin_request(shop, 2001) as oldest:
@@ -427,6 +437,7 @@ async def test_nobody_gets_http_2(tmp_path: Path, request_for_http_2: bytes) -> 
                 assert (await stream.receive_some(12)).startswith(b"HTTP/1.1 4")
 
 
+@pytest.mark.long
 async def test_a_connection_gets_one_answer(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         port = cast("int", shop.http.base_url.port)
@@ -512,6 +523,7 @@ async def test_client_that_reads_nothing_does_not_keep_the_node_from_stopping() 
                 await stopped.wait()
 
 
+@pytest.mark.long
 async def test_an_item_with_a_long_header_is_refused(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         answer = await shop.send(b"{}\n" + item("attachment", b"", filename="a" * envelope.HEADER_BYTES))
@@ -524,6 +536,7 @@ def test_an_event_with_too_many_strings_is_refused() -> None:
         sentry.decode_map(json.dumps({"a": ["\\"] * sentry.STRINGS}).encode())
 
 
+@pytest.mark.long
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         answer = await shop.send(b"{}\n" + b"\n" * (envelope.LINES + 1))
@@ -582,6 +595,7 @@ async def test_busy_users_get_equal_time_whatever_their_steps_and_connections(
     assert list(processor.by_user.values()) == pytest.approx([part] * len(steps), rel=0.1)
 
 
+@pytest.mark.long
 async def test_short_steps_need_no_rest_if_the_user_is_alone(
     processor: Processor, autojump_clock: object
 ) -> None:
@@ -693,6 +707,7 @@ def address() -> Generator[str]:
         yield f"127.0.0.1:{reserve(stack)}"
 
 
+@pytest.mark.long
 async def test_port_opens_and_closes_when_the_settings_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str
 ) -> None:
@@ -947,6 +962,7 @@ async def test_brotli_does_not_block_the_event_loop(
     assert threading.current_thread() not in threads
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("window", [10, 16, 17, 18, 22, 24])
 def test_only_brotli_that_cannot_grow_needs_no_thread(window: int) -> None:
     def is_small(size: int) -> bool:

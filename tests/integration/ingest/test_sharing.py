@@ -22,6 +22,7 @@ SETTINGS = FilingSettings(node="alice", login="bot", marker_key=b"k" * 32)
 POLICY = Policy(routes={"api": API, "web": WEB})
 
 
+@pytest.mark.long
 async def test_no_log_line_of_one_service_appears_in_the_repository_of_another(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -274,6 +274,7 @@ async def test_invalid_entries_are_removed_and_logged(tmp_path: Path) -> None:
     assert +logged == {"spool files not removed": 1, "spool files removed": 31}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", ["os.fstat", "fcntl.flock"])
 async def test_the_next_spool_of_a_session_survives_if_the_writer_replaces_the_one_being_opened(
     tmp_path, monkeypatch, step

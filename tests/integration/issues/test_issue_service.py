@@ -90,6 +90,7 @@ async def node(tmp_path: Path) -> AsyncGenerator[Node]:
         yield Node(store, await open_state(store, "alice", clock), clock)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("part", ["title", "body"])
 async def test_event_loop_runs_while_the_text_of_an_issue_is_written(
     node: Node, monkeypatch: pytest.MonkeyPatch, part: str
@@ -160,6 +161,7 @@ async def test_the_end_of_a_mute_does_not_undo_an_order_on_another_machine(node:
     assert node.state.shared.value("mute", name(1)) == {"until": "forever"}
 
 
+@pytest.mark.long
 async def test_an_error_that_returns_during_a_long_pause_reopens_its_issue(node: Node) -> None:
     node.see(1)
     await node.bundle()
@@ -174,6 +176,7 @@ async def test_an_error_that_returns_during_a_long_pause_reopens_its_issue(node:
     assert await node.bundle() == [(name(1), Reason.REOPENED)]
 
 
+@pytest.mark.long
 async def test_a_person_can_reopen_an_issue_that_was_not_planned(node: Node) -> None:
     node.see(1)
     await node.bundle()
@@ -231,6 +234,7 @@ async def test_new_first_candidate_checks_all_filed_issues_once(node: Node) -> N
     assert node.github.virtual.calls[before:] == ["ListIssues"]  # to close duplicates
 
 
+@pytest.mark.long
 async def test_node_that_stands_back_does_not_do_so_longer_because_of_its_own_ticks(
     node: Node, autojump_clock: trio.testing.MockClock
 ) -> None:

@@ -205,6 +205,7 @@ async def test_typed_pattern_takes_in_learned_ones_other_services_and_errors_wit
     assert node.rows() == [15, 1]
 
 
+@pytest.mark.long
 async def test_errors_with_an_issue_join_first_if_not_all_have_room(monkeypatch):
     for module in ("patterns.members", "issues.pattern_plan"):
         monkeypatch.setattr(f"aggregator.{module}.MEMBERS", 12)
@@ -293,6 +294,7 @@ async def test_message_stays_apart_while_a_rule_needs_its_title(earlier):
     assert await node.report(["probe"]) == [node.pattern]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("rule", [replace(PROBE, title="*no seat*"), replace(PROBE, service="other")])
 async def test_other_rules_keep_nothing_apart(rule):
     node = await Node().start()

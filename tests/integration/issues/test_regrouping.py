@@ -202,6 +202,7 @@ async def test_earlier_regression_is_not_sent_again_after_a_move(node, count):
     assert node.open() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("decision", "action"), [("declined", "refile"), ("resolved", "unresolve")])
 async def test_operator_can_end_a_decision_after_a_move(node, decision, action):
     (name,) = await node.send(*await move(node, decision))

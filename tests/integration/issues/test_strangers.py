@@ -184,6 +184,7 @@ async def test_a_stranger_cannot_mute_a_bug_through_another_issue_of_ours(world:
     assert (outcome.reason, outcome.number) == (Reason.REOPENED, 3)
 
 
+@pytest.mark.long
 async def test_long_hidden_lines_of_strangers_are_not_kept(world: World) -> None:
     await world.person(
         "open", body=f"<!-- error-aggregator {60_000 * 'a'} -->", login="mallory", labels=[OWN_LABEL]

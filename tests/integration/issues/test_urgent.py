@@ -32,6 +32,7 @@ async def node(nursery, monkeypatch):
     return made
 
 
+@pytest.mark.long
 async def test_only_the_critical_error_is_filed_early(node, autojump_clock):
     await node.hear("a", 3, [1])
     await node.hear("b", 1, [2], severity=CRITICAL)
@@ -60,6 +61,7 @@ async def test_critical_errors_with_one_cause_are_still_one_outage(node, autojum
     assert node.open() == ["outage"]
 
 
+@pytest.mark.long
 async def test_critical_occurrences_under_a_rule_hurry_nothing(node, autojump_clock):
     await node.add_rule(Rule(environment="staging", no_issue=True))
     await node.hear("a", 3)
@@ -78,6 +80,7 @@ async def test_next_filer_takes_over_a_critical_error(node, autojump_clock):
     assert node.open() == [1]
 
 
+@pytest.mark.long
 async def test_errors_beyond_the_limit_cost_no_further_requests(node, autojump_clock):
     for peer in "abc":
         await node.hear(peer, 1, range(25), severity=CRITICAL)

@@ -47,6 +47,7 @@ class Scene:
         return await self.alerts.take([])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "ago", "needed"), [(1, 900, 100), (30, 7200, 300), (500, 2 * DAY, 100)]
 )

@@ -78,6 +78,7 @@ async def test_error_text_mentions_nobody_and_links_nothing(mock, service):
     assert not re.search(r"@|<!|<at>|<b>x|pay\]\(|://evil|`|mention", whole), whole
 
 
+@pytest.mark.long
 async def test_many_events_fit_the_limit_of_the_service_with_whole_links(mock):
     texts = await deliver(mock, "discord", issue_created("ValueError: " + "a long text " * 30, times=14))
     assert len(texts) > 1
@@ -86,6 +87,7 @@ async def test_many_events_fit_the_limit_of_the_service_with_whole_links(mock):
     assert "And 4 more" in texts[-1]
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("mock")
 async def test_mail_names_the_error_in_its_subject():
     with mail_server() as (port, messages):

@@ -133,6 +133,7 @@ async def test_address_that_two_chats_share_gets_one_message(server, tmp_path):
     assert text_in(server, "both") == text_in(server, "own") == "once"
 
 
+@pytest.mark.long
 async def test_issue_is_announced_only_for_the_occurrences_that_count(server, tmp_path):
     async with machine(tmp_path, server.url, events="filed") as made:
         shared, rule = made.known.shared, Rule(environment="staging", no_issue=True, chats=("dev",))
@@ -176,6 +177,7 @@ async def test_rules_route_a_fix_that_has_worked_by_the_counts_of_a_week_ago(ser
     assert "acme/shop/issues/7" in text_in(server, "billing")
 
 
+@pytest.mark.long
 async def test_only_the_refused_recipient_gets_a_message_again(server):
     server.answer(200, 429, 503, 200)
     assert await send(ChatAddresses(address_of(server, "a/b")), issue_created(), PATIENCE) == ""

@@ -133,6 +133,7 @@ async def test_filer_announces_a_reopening_if_nobody_else_does(office):
     assert await office.look() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("why", ["muted", "declined", "excluded", "old"])
 async def test_some_relapses_stay_silent(office, why):
     office.see(environment="staging", release="1")
@@ -146,6 +147,7 @@ async def test_some_relapses_stay_silent(office, why):
     assert await office.look() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("settings", [ON, ""])
 async def test_errors_that_were_resolved_without_an_issue_announce_their_return(tmp_path, settings):
     office, numbers = Office(tmp_path, settings), range(REPEATS + 1)
@@ -293,6 +295,7 @@ async def test_staging_does_not_use_up_the_events_of_a_cause(office):
     assert await office.look() == [name(30)]
 
 
+@pytest.mark.long
 async def test_each_outage_of_staging_is_one_message_and_holds_back_no_issue(office):
     office.add_rule(environment="staging", no_issue=True, chats=("dev",))
     for _ in range(2):

@@ -55,6 +55,7 @@ def patience(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(delivery, "SECONDS", PATIENCE)
 
 
+@pytest.mark.long
 async def test_command_receives_the_notification_but_no_token(tmp_path: Path) -> None:
     out = tmp_path / "out"
     code = f"import os, sys; open({str(out)!r}, 'w').write(sys.stdin.read() + str(dict(os.environ)))"
@@ -105,6 +106,7 @@ async def test_node_does_not_wait_for_background_processes_of_a_command() -> Non
         assert await run_command(("/bin/sh", "-c", "sleep 600 & exit 0"), b"{}", FEW) == ""
 
 
+@pytest.mark.long
 async def test_a_failed_command_has_a_reason_without_its_output() -> None:
     noisy = f"import sys; sys.stdin.close(); sys.stderr.write('{SECRET}' * 100_000); sys.exit(3)"
     cases = {
@@ -133,6 +135,7 @@ async def send(there: Hook) -> str:
     return await post(Secret(there.url), msgspec.json.encode(SPOKEN))
 
 
+@pytest.mark.long
 async def test_a_webhook_gets_the_notification_once(there: Hook) -> None:
     assert await send(there) == ""
     ((path, note),) = there.got
@@ -141,12 +144,14 @@ async def test_a_webhook_gets_the_notification_once(there: Hook) -> None:
     assert note["events"][0]["kind"] == "filed"
 
 
+@pytest.mark.long
 async def test_temporary_fault_is_retried(there: Hook) -> None:
     there.answer(500, 429, 200)
     assert await send(there) == ""
     assert len(there.got) == 3
 
 
+@pytest.mark.long
 async def test_a_lasting_fault_is_given_up(there: Hook) -> None:
     there.answer(503)
     assert await send(there) == "status 503"
@@ -162,6 +167,7 @@ async def test_refusals_are_not_retried_and_redirects_not_followed(there: Hook) 
     assert len(there.got) == 2
 
 
+@pytest.mark.long
 async def test_a_webhook_that_never_answers_is_given_up(
     there: Hook, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -432,6 +432,7 @@ async def test_files_that_the_node_cannot_use_are_named_with_a_remedy_each(tmp_p
     assert all("chown" in remedy for remedy in found.values())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("mode", "is_wrong"),
     [
@@ -678,6 +679,7 @@ def test_doctor_explains_why_a_node_cannot_examine_itself(
     assert (finding.state, finding.found, remedy in finding.mend) == (state, found, True)
 
 
+@pytest.mark.long
 async def test_a_refused_configuration_is_a_problem_with_its_setting(tmp_path: Path) -> None:
     home = Home(tmp_path)
     home.config.write_text("[bundle]\nthreshold = 0\n")

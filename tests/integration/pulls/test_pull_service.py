@@ -149,6 +149,7 @@ async def test_error_gets_its_pull_request_as_soon_as_that_is_allowed(node: Repa
     assert node.record()
 
 
+@pytest.mark.long
 async def test_second_fix_of_a_file_waits_until_the_first_one_is_merged(node: Repairing) -> None:
     await node.work(1)
     await node.work(2)
@@ -166,6 +167,7 @@ async def test_second_fix_of_a_file_waits_until_the_first_one_is_merged(node: Re
     assert third.state == "draft"
 
 
+@pytest.mark.long
 async def test_protected_file_needs_an_approval(node: Repairing) -> None:
     node.checked = replace(CHECKED, changes=(Change(".github/workflows/ci.yml", b""),))
     await node.work(1)
@@ -210,6 +212,7 @@ async def test_panic_stops_issues_and_pull_requests_and_closes_them(node: Repair
     assert node.record(2)
 
 
+@pytest.mark.long
 async def test_panic_ends_a_running_check(node: Repairing) -> None:
     async def panic_and_hang() -> None:
         await node.state.decide("panic", "fleet", "stop")
@@ -221,6 +224,7 @@ async def test_panic_ends_a_running_check(node: Repairing) -> None:
     assert (node.checks, node.hub.pulls) == (1, {})
 
 
+@pytest.mark.long
 async def test_no_fix_is_checked_beyond_the_limit_of_an_hour(node: Repairing) -> None:
     async def vary() -> None:
         node.checked = replace(CHECKED, changes=(Change(f"{node.checks}.txt", b""),))
@@ -287,6 +291,7 @@ async def test_error_without_a_fix_gets_a_label_and_no_comment(node: Repairing) 
     assert node.hub.assigned == {1}
 
 
+@pytest.mark.long
 async def test_copilot_gets_neither_what_a_fixer_repairs_nor_an_outage(node: Repairing) -> None:
     node.allow(PLACE, copilot=PLACE)
     node.fix = None
@@ -354,6 +359,7 @@ async def test_merged_errors_share_the_releases_that_lack_the_fix(node: Repairin
     assert made.unfixed == {(0, "1.0")}
 
 
+@pytest.mark.long
 async def test_draft_is_followed_after_a_partition_replaced_its_record(node: Repairing) -> None:
     await node.work(1)
     (pull,) = node.hub.pulls.values()
@@ -365,6 +371,7 @@ async def test_draft_is_followed_after_a_partition_replaced_its_record(node: Rep
     assert (node.states(1), node.hub.pulls[pull.number].draft) == (["ready"], False)
 
 
+@pytest.mark.long
 async def test_copilot_does_not_get_an_error_whose_draft_was_not_recorded(node: Repairing) -> None:
     await node.work(1)
     await node.state.decide("pull", issue_subject(name(1), PLACE), None)
@@ -396,6 +403,7 @@ async def test_no_pull_request_follows_after_the_operator_turned_them_off(node: 
     assert (node.checks, node.hub.pulls) == (1, {})
 
 
+@pytest.mark.long
 async def test_panic_closes_pull_requests_after_the_operator_turned_them_off(node: Repairing) -> None:
     await node.work(1)
     node.allow()
@@ -404,6 +412,7 @@ async def test_panic_closes_pull_requests_after_the_operator_turned_them_off(nod
     assert [pull.open for pull in node.hub.pulls.values()] == [False]
 
 
+@pytest.mark.long
 async def test_panic_does_not_count_a_merged_pull_request_as_ignored(node: Repairing) -> None:
     await node.work(1)
     node.hub.change(*node.hub.pulls, merged=True, open=False)
@@ -424,6 +433,7 @@ async def test_fixer_pauses_for_a_day_after_ten_failed_checks(node: Repairing) -
     assert node.checks == 13
 
 
+@pytest.mark.long
 async def test_undecided_drafts_do_not_pause_a_fixer_in_other_repositories(node: Repairing) -> None:
     for number in (7, 8, 9):
         draft = {"state": "draft", "fixer": FIX.fixer, "number": number, "at": 1}
@@ -432,6 +442,7 @@ async def test_undecided_drafts_do_not_pause_a_fixer_in_other_repositories(node:
     assert node.states(1) == ["draft"]
 
 
+@pytest.mark.long
 async def test_draft_whose_answer_was_lost_is_recovered_without_a_second_check(node: Repairing) -> None:
     node.hub.loses = CreatePull
     await node.work(2)
@@ -464,6 +475,7 @@ async def test_push_whose_answer_was_lost_counts_as_an_attempt(node: Repairing) 
     assert (node.states(1), len(node.hub.commits), len(node.comments(number))) == (["failed"], 3, 1)
 
 
+@pytest.mark.long
 async def test_panic_closes_a_draft_that_was_not_recorded(node: Repairing) -> None:
     for number in (1, 2):
         node.hub.loses = CreatePull
@@ -474,6 +486,7 @@ async def test_panic_closes_a_draft_that_was_not_recorded(node: Repairing) -> No
         await node.state.decide("panic", "fleet", None)
 
 
+@pytest.mark.long
 async def test_reopened_draft_is_followed_and_not_closed_again(node: Repairing) -> None:
     await node.work(1)
     (pull,) = node.hub.pulls.values()
@@ -488,6 +501,7 @@ async def test_reopened_draft_is_followed_and_not_closed_again(node: Repairing) 
     assert not node.hub.pulls[pull.number].draft
 
 
+@pytest.mark.long
 async def test_late_rejection_and_a_merge_after_it_are_recorded(node: Repairing) -> None:
     await node.work(1)
     (pull,) = node.hub.pulls.values()
@@ -507,6 +521,7 @@ async def test_issue_loses_its_label_when_it_gets_a_fix_after_all(node: Repairin
         assert node.hub.labels[1] == labels
 
 
+@pytest.mark.long
 async def test_pull_requests_of_a_stranger_from_our_branch_do_not_use_up_the_limit(
     node: Repairing,
 ) -> None:
@@ -544,6 +559,7 @@ async def test_unrecorded_pull_request_is_followed_only_if_no_stranger_opened_it
     assert node.states(1) == ["draft" if is_ours else "none"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("users", "excused"), [([7], ((7, "1.0"),)), ([7, 8], ())])
 async def test_merged_fix_excuses_old_releases_only_if_one_user_reported_the_error(
     node: Repairing, users: list[int], excused: object
@@ -577,6 +593,7 @@ async def test_rejected_fix_needs_an_approval_to_come_back_for_another_error(
     assert node.states(1, 2) == ["rejected", "draft"]
 
 
+@pytest.mark.long
 async def test_rejected_fix_does_not_hold_back_another_fix_of_the_same_file(node: Repairing) -> None:
     await node.work(1)
     node.hub.change(*node.hub.pulls, open=False)
@@ -607,6 +624,7 @@ async def test_flood_of_one_user_holds_back_only_the_fixes_of_that_user(node: Re
     assert node.states(1) == ["waiting"]  # for the same file
 
 
+@pytest.mark.long
 async def test_pull_requests_of_a_stranger_from_leftover_branches_do_not_use_up_the_limit(
     node: Repairing,
 ) -> None:

@@ -296,6 +296,7 @@ async def test_sandbox_without_network_reaches_nothing(tmp_path: Path) -> None:
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_output_is_short_and_has_no_secrets(tmp_path: Path) -> None:
     checked = await run(
         repository(tmp_path),
@@ -448,6 +449,7 @@ async def test_programs_that_fill_the_memory_together_are_stopped(tmp_path: Path
     assert not processes(word)
 
 
+@pytest.mark.long
 async def test_program_cannot_write_outside_or_fill_the_disk(tmp_path: Path, shared: Path) -> None:
     checked = await run(
         repository(tmp_path),
@@ -520,6 +522,7 @@ async def test_doctor_explains_a_missing_sandbox_only_if_it_is_needed(
     assert await check_sandbox([], True) == []
 
 
+@pytest.mark.long
 async def test_missing_sandbox_is_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert await sandbox.why_not() == ""
     monkeypatch.setenv("PATH", "/nowhere")

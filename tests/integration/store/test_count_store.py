@@ -93,6 +93,7 @@ async def test_errors_count_now_after_a_clock_was_hours_ahead(tmp_path: Path) ->
         assert total(counts, 1) == 10
 
 
+@pytest.mark.long
 async def test_a_batch_that_is_not_committed_is_neither_counted_nor_published(tmp_path: Path) -> None:
     published: list[PageKey] = []
     async with counting_in(tmp_path, FakeClock()) as (counts, store):
@@ -158,6 +159,7 @@ async def test_thousands_of_errors_leave_the_lookback_without_delaying_others(
         assert len(await store.read(lambda db: list(read_pages(db)))) == 1
 
 
+@pytest.mark.long
 async def test_counts_return_when_a_clock_that_was_two_hours_ahead_is_right_again(
     tmp_path: Path,
 ) -> None:
@@ -174,6 +176,7 @@ async def test_counts_return_when_a_clock_that_was_two_hours_ahead_is_right_agai
         assert (counts.ledger.count(name(1)), total(counts)) == (5, 5)
 
 
+@pytest.mark.long
 async def test_counts_move_to_the_history_once_if_the_first_commits_fail(tmp_path: Path) -> None:
     clock = FakeClock()
     async with counting_in(tmp_path, clock) as (counts, store):
@@ -191,6 +194,7 @@ async def test_counts_move_to_the_history_once_if_the_first_commits_fail(tmp_pat
         assert total(counts) == 5
 
 
+@pytest.mark.long
 async def test_a_node_that_was_off_for_days_moves_old_counts_to_the_history(tmp_path: Path) -> None:
     clock = FakeClock()
     async with counting_in(tmp_path, clock) as (counts, _):
@@ -208,6 +212,7 @@ async def test_a_node_that_was_off_for_days_moves_old_counts_to_the_history(tmp_
         assert await store.read(lambda db: list(read_history(db))) == []
 
 
+@pytest.mark.long
 async def test_clock_that_jumps_forward_and_back_changes_no_total(tmp_path: Path) -> None:
     clock = FakeClock()
     async with counting_in(tmp_path, clock) as (counts, _):
@@ -276,6 +281,7 @@ async def test_a_full_database_loses_samples_of_the_user_with_the_most(tmp_path:
         assert kept == [(1001,)]
 
 
+@pytest.mark.long
 async def test_a_database_full_of_small_samples_loses_them(tmp_path: Path) -> None:
     origin = Origin("12D3KooW" + "x" * 44, "0" * 16)
     some = [Sample(origin, name(n), "", 1000, 1, 0, f"{n:040}", b"small") for n in range(1000)]

@@ -57,6 +57,7 @@ def order(store, scope=None, spools=()):
     return eraser
 
 
+@pytest.mark.long
 async def test_samples_that_expired_earlier_leave_the_free_pages_and_rows_keep_their_numbers(
     store, tmp_path
 ):
@@ -188,6 +189,7 @@ async def test_late_records_are_only_counted_and_the_next_is_sampled_beyond_the_
         assert not files_with(PHRASE, tmp_path)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("repeats", [1, 300])
 async def test_occurrence_before_a_late_order_is_sampled_without_its_earlier_log_lines(
     tmp_path, repeats
@@ -201,6 +203,7 @@ async def test_occurrence_before_a_late_order_is_sampled_without_its_earlier_log
         assert node.logs() == [[new + "next"]]
 
 
+@pytest.mark.long
 async def test_machine_whose_clock_is_behind_dates_new_samples_after_the_cutoff(tmp_path):
     async with obeying(tmp_path) as node:
         await node.report(PHRASE)
@@ -211,6 +214,7 @@ async def test_machine_whose_clock_is_behind_dates_new_samples_after_the_cutoff(
         assert not node.logs()
 
 
+@pytest.mark.long
 async def test_node_takes_errors_while_it_rewrites_its_database(tmp_path, monkeypatch):
     began, may_end = threading.Event(), threading.Event()
 

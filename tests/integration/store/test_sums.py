@@ -172,6 +172,7 @@ async def test_a_start_a_list_and_a_verdict_read_neither_pages_nor_sums():
     assert [each for each in queries if "body" in each or "FROM sums" in each] == []
 
 
+@pytest.mark.long
 async def test_memory_does_not_grow_with_the_number_of_machines():
     few, many = await busy_node(1), await busy_node(40)
     assert many.ledger.memory.total() == few.ledger.memory.total()

@@ -8,6 +8,7 @@ from node.cli.command import Usage
 RUN = "https://github.com/acme/shop/actions/runs/47"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("run", "repository", "wanted"),
     [

@@ -60,6 +60,7 @@ def test_first_key_line_is_decisive(tool):
 
 
 # Imitations. The decisive line begins with `=>`.
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("category", "output"),
     [
@@ -154,6 +155,7 @@ def test_silent_step_shows_its_script():
     assert analyze("").key_lines == ()
 
 
+@pytest.mark.long
 def test_own_patterns_take_precedence_in_their_order():
     patterns = read_patterns(
         "[cold]\npattern = 'is cold'\nadvice = 'Warm it.'\nfix = false\n[any]\npattern = 'FAILED'"

@@ -33,6 +33,7 @@ def test_each_reason_of_a_build_is_one_error_with_any_builder_step_and_time():
     assert len(names) == len(BUILDS)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("builder", [buildkit, classic])
 def test_first_diagnostic_counts_in_a_long_output(builder):
     assert key_line(builder("make", "a.c:1:1: error: no type\n" + "compiling b.c\n" * 300)).endswith(
@@ -44,6 +45,7 @@ def test_a_script_may_go_on_after_a_failed_build():
     assert "Permission" in key_line(buildkit("make", "") + "\ncp: out: Permission denied")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("output", "words"), HEADINGS)
 def test_key_line_is_the_reason_below_a_heading(output, words):
     assert words in key_line(output)

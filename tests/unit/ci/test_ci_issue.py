@@ -137,6 +137,7 @@ def test_flaky_error_that_breaks_is_announced_once_and_closes_on_green(before, f
     assert story.shows() == (False, True, comments + 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("call", [AddComment, RemoveLabel, EditIssue])
 def test_break_gets_one_comment_despite_a_crash(call):
     def kill(event):

@@ -5,6 +5,7 @@ import pytest
 from aggregator.ci.runs import mask_numbers
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("one", "other", "same"),
     [

@@ -101,6 +101,7 @@ def test_failures_of_one_poll_are_only_the_outage_which_gets_no_pull_request(sto
     assert not is_fixable(shared, group, "acme/shop")
 
 
+@pytest.mark.long
 def test_real_failure_between_those_of_an_outage_stays(story):
     source = Story()
     for minute, (name, log) in enumerate([("a", DOWN), ("x", failing("test_a")), ("bc", DOWN)]):
@@ -136,6 +137,7 @@ def test_filed_errors_stay_and_close_as_usual(story):
     assert story.play(70, "ab", "") == ["outage abcd"]
 
 
+@pytest.mark.long
 def test_other_hosts_repeats_and_late_failures_make_no_outage(story):
     story.play(0, "a")
     story.play(70, "abbc")
@@ -148,6 +150,7 @@ def test_spending_limit_is_an_outage_at_once_if_the_token_can_read_it(story, ann
     assert story.play(1, "bcd", annotations)[-1] == "outage abcd"
 
 
+@pytest.mark.long
 def test_outage_needs_a_quiet_hour_and_a_green_run_after_its_last_failure(story):
     story.play(0, "abc")
     story.play(5, "a", "")
@@ -175,6 +178,7 @@ def test_workflow_that_was_broken_before_does_not_keep_the_outage_open(story):
     assert story.poll([], 160) == ["x"]
 
 
+@pytest.mark.long
 def test_outage_returns_as_the_same_error_and_makes_no_test_flaky(story):
     for minute, workflows in ((0, "abc"), (500, "abd"), (1000, "abe")):
         assert story.play(minute, workflows, IN_TEST) == [f"outage {workflows}"]

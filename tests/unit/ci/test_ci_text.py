@@ -46,6 +46,7 @@ def test_body_of_an_earlier_release_gets_the_newer_failure():
     assert without_marks(body) == without_marks(write(TYPES))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("note", ["Mine.", "```\nmy log\n```", "- Tried:\n  - `pytest -x`"])
 def test_notes_stay_wherever_people_put_them(note):
     parts = write(TEST).split("\n\n")

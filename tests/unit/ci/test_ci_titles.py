@@ -42,6 +42,7 @@ OUTPUTS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("line", LINES)
 def test_title_has_the_line_without_clutter_and_secrets(line):
     assert make_ci_title("CI failed", line) == f"CI failed: {LINES[line]}"

@@ -26,6 +26,7 @@ def test_expression_just_below_the_limit_is_disabled_after_a_few_lines():
     assert "many lines" in expression.why_disabled
 
 
+@pytest.mark.long
 def test_quick_expression_reads_a_log_of_any_length():
     expression = Expression("jam", itertools.count(0, 0.0004).__next__)
     assert all(expression.search("jam") for _ in range(10_000))

@@ -7,6 +7,7 @@ from aggregator.ci.logs.failures import read_job_settings, read_time_limits
 PLAIN = "jobs:\n  unit:\n    timeout-minutes: 5\n  nightly:\n    continue-on-error: true\n"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "text",
     [

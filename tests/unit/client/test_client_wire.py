@@ -94,6 +94,7 @@ def test_an_exception_without_text_has_a_type() -> None:
     )
 
 
+@pytest.mark.long
 def test_oversized_record_loses_its_least_important_parts(codec: Codec) -> None:
     huge = {str(n): "x" * 4_000 for n in range(150)}
     frame = encode_record(codec, {"seq": 1, **built(raised(), context=huge, logs=["y" * 1_900] * 1_000)})

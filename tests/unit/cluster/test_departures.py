@@ -18,6 +18,7 @@ def hear(peers, peer, now, incarnation="first", **fields):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("departures", "goodbye"), [(0, True), (1_000, True), (1_000, False)])
 def test_killed_filer_is_replaced_as_fast_after_many_departures(departures, goodbye):
     peers = Peers()
@@ -93,6 +94,7 @@ def test_equal_host_names_are_counted():
     assert count_machines(["vm", "gpu1", "vm"]) == ["vm (2 machines)", "gpu1"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("after", "fields", "state"),
     [

@@ -95,6 +95,7 @@ def test_few_machines_take_an_extra_turn_for_an_error_that_all_get_at_once() -> 
     assert sum(len(send(machine, 100)) for machine in machines) == LARGE - sent
 
 
+@pytest.mark.long
 def test_endless_new_errors_at_most_double_the_turns() -> None:
     machine, turns = after_turn(), 0
     for now in range(1, 900):

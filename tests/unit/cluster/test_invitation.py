@@ -64,6 +64,7 @@ def test_other_text_is_refused_with_a_reason(text: str) -> None:
             parse(each)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "wrong",
     [

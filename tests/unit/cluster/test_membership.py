@@ -182,6 +182,7 @@ def test_a_second_invitation_outlives_the_ban_of_the_first_but_not_that_of_the_p
         assert made.counts_until(peer("bob")) == until
 
 
+@pytest.mark.long
 def test_the_signatures_of_each_membership_are_checked_once() -> None:
     calls = 0
 

@@ -2,6 +2,7 @@
 
 import random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -95,6 +96,7 @@ def test_a_page_too_large_for_a_message_is_left_to_sync() -> None:
     assert take_all(outbox_of(Page(make_page(0).key, 1, b"x" * 20_000, b"s"))) == []
 
 
+@pytest.mark.long
 @given(st.binary(max_size=300))
 def test_received_bytes_are_a_message_or_refused_with_a_reason(data: bytes) -> None:
     try:

@@ -29,6 +29,7 @@ def test_other_messages_do_not_wait_and_a_delay_is_limited():
     assert delays == [0, 0, 1.5, 3]
 
 
+@pytest.mark.long
 @pytest.mark.trio
 async def test_first_changed_and_last_presence_and_that_of_a_filer_travel_at_once(autojump_clock):
     _inbox, messages = trio.open_memory_channel(1)

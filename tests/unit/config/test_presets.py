@@ -24,6 +24,7 @@ TITLES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", PRESETS, ids=lambda path: path.stem)
 def test_preset_produces_its_labels_and_titles(path: Path):
     preset = tomllib.loads(path.read_text())

@@ -67,6 +67,7 @@ def test_future_dates():
     assert {text: rfc3339(NOW + seconds_until(text, NOW))[:16] for text in cases} == cases
 
 
+@pytest.mark.long
 @given(st.integers(0, 365 * 24 * 60))
 def test_printed_times_can_be_typed(minutes):
     then = NOW - 60 * minutes

@@ -197,6 +197,7 @@ def test_many_tallies_add_up_in_small_steps_to_the_same_total() -> None:
     assert len(list(ledger.total([name(1)]))) >= 10
 
 
+@pytest.mark.long
 def test_pages_may_leave_while_their_tallies_are_added_up() -> None:
     ledger = Ledger()
     for window in range(2 * STEP):
@@ -234,6 +235,7 @@ def test_history_is_bounded_for_each_user(monkeypatch: pytest.MonkeyPatch) -> No
     }
 
 
+@pytest.mark.long
 def test_history_of_one_error_stays_small_if_a_user_invents_services() -> None:
     """The node does nothing else while it adds up these rows."""
     history, one = History(), total([("alice", tally(1))])

@@ -3,6 +3,8 @@
 import random
 from functools import reduce
 
+import pytest
+
 from aggregator.counts.day import DAY, Day, DayKey
 from aggregator.counts.months import (
     Month,
@@ -40,6 +42,7 @@ def test_the_accounts_of_a_day_add_up_and_the_first_occurrence_names_the_release
     assert (february.month, february.days, february.first_release) == (2026 * 12 + 1, {1: 7}, "")
 
 
+@pytest.mark.long
 def test_merging_depends_neither_on_order_nor_on_repeats():
     chance = random.Random(69)
     for _ in range(200):

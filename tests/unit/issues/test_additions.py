@@ -40,6 +40,7 @@ def test_refused_names_cost_nothing_else_and_get_one_comment():
     assert "`🔥`" in comment.body
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("call", [CreateIssue, AddAssignees, AddLabels])
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_additions_outlast_a_lost_answer_and_a_crash(call, is_killed):
@@ -104,6 +105,7 @@ def test_each_frequent_environment_that_counts_gets_a_label(environments, expect
     assert additions(desk)[0] == (*(f"env:{each}" for each in expected), *expected)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("template", "environment"),
     [

@@ -37,6 +37,7 @@ def summed(severity: int = 1, **services: int) -> Total:
 POLICY = Policy(threshold=5, by_severity={"critical": 1, "low": 9}, by_service={"batch": 20, "web": 2})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("severity", "services", "threshold"),
     [

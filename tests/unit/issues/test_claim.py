@@ -70,6 +70,7 @@ def changed(**fields: object) -> str:
     return json.dumps(json.loads(base.message()) | fields)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "message",
     [

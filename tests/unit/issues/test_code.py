@@ -26,6 +26,7 @@ def find(file, files, service="billing", source="return 1 / 0"):
     return found and tuple(found)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("file", "files", "expected"),
     [

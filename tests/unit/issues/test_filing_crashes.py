@@ -144,6 +144,7 @@ def test_process_continues_at_once_if_its_request_was_not_sent() -> None:
 PAUSES = [(19.0, Reason.CREATED), (21.0, Reason.OUT_OF_TIME), (660.0, Reason.OUT_OF_TIME)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("pause", "reason"), PAUSES)
 @pytest.mark.parametrize("where", ["after winning", "while winning"])
 def test_a_process_suspended_for_over_20_s_after_winning_the_claim_does_not_create(

@@ -43,6 +43,7 @@ def test_thirty_callers_get_one_issue_and_an_unrelated_bug_does_not_wait(desk):
     assert desk.github.issues[number].issue.body.startswith("**90 times")
 
 
+@pytest.mark.long
 def test_four_errors_get_their_own_issues_and_keep_them(desk):
     strike(desk, range(4))
     strike(desk, range(8), MINUTE, count=1)
@@ -88,6 +89,7 @@ def test_outage_ends_when_fewer_than_half_occur_and_the_rest_must_reach_their_th
     assert open_groups(desk) == [OUTAGE, name(1)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("pause", [HOUR, 3 * DAY])
 def test_later_outage_reopens_the_issue_and_a_single_error_does_not(desk, pause):
     strike(desk, range(6))
@@ -99,6 +101,7 @@ def test_later_outage_reopens_the_issue_and_a_single_error_does_not(desk, pause)
     assert len(desk.github.issues) == 1
 
 
+@pytest.mark.long
 def test_every_later_outage_reopens_the_issue_whatever_the_release(desk):
     strike(desk, range(5), release="1.0")
     for _ in range(5):

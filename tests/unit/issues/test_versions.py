@@ -80,6 +80,7 @@ def test_lower_version_reopens_after_a_week():
     assert is_reopened_by(desk, "2.3.7")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("environment", "days", "later", "reopens"),
     [

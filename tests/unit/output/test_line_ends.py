@@ -52,6 +52,7 @@ def test_line_ends_change_no_error(end):
         assert read_each_way(text.replace("\n", end)) == read_each_way(text), text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [1, 7, LINE_BYTES])
 @pytest.mark.parametrize(
     ("text", "lines"),

@@ -97,6 +97,7 @@ def test_first_mark_of_a_line_decides_its_level(form, error, info):
         assert not titles(line)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "line",
     [
@@ -283,6 +284,7 @@ def test_title_names_the_exception_that_celery_quotes():
     assert titles(outer, '"""', PYTHON, '"""') == ["OSError: no gas in oven.heat"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("prefix", ["", "[rank0]: "])
 @pytest.mark.parametrize(
     ("said", "codes", "expected"),

@@ -113,6 +113,7 @@ def test_noise_of_a_python_that_shuts_down_is_passed_over():
     assert read_failure(["no sacks left", *ignored])[:2] == ("no sacks left", None)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "message", ["one\n\ntwo", "one\n", "one\n\nERROR: two\n", "one" + "\nmore" * 40]
 )
@@ -156,6 +157,7 @@ PASSED_OVER = (
 )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "reason", ["mv: cannot move 'a'", "the licence is gone", "billing has no owner"]
 )
@@ -212,6 +214,7 @@ def test_levels_of_common_loggers_are_read():
     assert read_log_line('level=error msg="a \\"b\\"" err=c n=1').message == 'a "b": c'
 
 
+@pytest.mark.long
 def test_a_log_gives_each_error_once_however_it_arrives(monkeypatch):
     monkeypatch.setattr(stream, "LINES", 200)
     chance = random.Random(1)

@@ -155,6 +155,7 @@ def test_source_line_completes_the_words_of_firefox():
     assert name("sack is undefined", "sack.id + sack.size") == name("sack is undefined") != reading
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("text", "errors"),
     [

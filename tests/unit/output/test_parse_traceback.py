@@ -26,6 +26,7 @@ def read(text: str) -> ErrorRecord:
     return decode(encode(ErrorRecord(message="exit status 1", type="job failed", stack_trace=text)))
 
 
+@pytest.mark.long
 def test_stack_traces_of_all_languages_are_read():
     titles = {name: sign(read(text)).title for name, (_, text) in PRINTED.items()}
     assert titles == {name: title for name, (title, _) in PRINTED.items()}
@@ -40,6 +41,7 @@ def test_a_python_traceback_with_too_many_frames_keeps_both_ends():
     assert [frame.line for frame in record.exceptions[0].frames] == [*range(100), *range(200, 300)]
 
 
+@pytest.mark.long
 def test_lines_of_other_programs_change_nothing():
     before = "Starting 3 workers\n2026-01-01 12:00:00 INFO ready\n\n"
     for name, (_, text) in PRINTED.items():

@@ -59,6 +59,7 @@ def follow(parts, pause):
     return [each.trace.raised.type if each.trace else each.message for each in found + reader.flush()]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("pause", [0, 3])
 @pytest.mark.parametrize(
     ("parts", "expected"),

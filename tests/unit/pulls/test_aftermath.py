@@ -26,6 +26,7 @@ OLD, NEW, LATER = (TreeFile(FILE, each) for each in ("old", "new", "later"))
 JOB, MERGED_AT = "123456789", 100
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "merged", "now", "expected"),
     [

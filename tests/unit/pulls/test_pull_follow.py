@@ -16,6 +16,7 @@ from tests.unit.factories import name
 from tests.unit.pull_desk import CHANGE, CHECKED, PullDesk, PullGitHub
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("results", "verdict"),
     [

@@ -181,6 +181,7 @@ def test_diff_of_a_workflow_is_exact_unless_it_could_start_an_agent(fixer, diff,
     assert (diff in desk.github.issues[1].comments[0].body) == is_exact
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("variable", ["API_KEY", "DB_PASSWORD", "SLACK_TOKEN", "SECRET"])
 def test_redaction_leaves_the_check_of_a_secret_variable_whole(variable) -> None:
     raised = ExceptionInfo("KeyError", frames=[Frame("<module>", "__main__", "/srv/shop/main.py", 1)])
@@ -205,6 +206,7 @@ def test_error_text_cannot_turn_off_the_checks_of_a_commit() -> None:
     assert message.startswith("Fix Error: (skip ci)\n\nIt says (Actions Skip).")
 
 
+@pytest.mark.long
 def test_description_of_a_large_fix_stays_within_the_limit_of_github() -> None:
     paths = [f"{'folder/' * 15}{number}.py" for number in range(1_000)]
     checked = replace(CHECKED, changes=tuple(Change(path, b"") for path in paths))

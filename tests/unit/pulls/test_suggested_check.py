@@ -208,6 +208,7 @@ def test_expression_is_unknown_unless_the_file_decides_it():
         assert expand("${{ " + text + " }}", {"matrix.a": "xy"}) == value
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("line", "parts", "expected"),
     [

@@ -34,6 +34,7 @@ def read_otlp(item):
     return otlp.read_exception(event, item, otlp.read_attributes(marked.RESOURCE))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("record", "sender", "public"),
     [
@@ -68,6 +69,7 @@ def test_custom_context_is_stored_beside_our_own_field_and_stays_in_the_fleet(na
     assert publish(record) == publish(plain)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name", ["task", "platform", "library", "host", "packages", "logged", "ci", "job"]
 )
@@ -76,6 +78,7 @@ def test_custom_context_in_a_sample_of_an_earlier_release_stays_in_the_fleet(nam
     assert publish(record).context == {}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fields", "shown"),
     [

@@ -48,6 +48,7 @@ def test_too_many_frames_keep_the_innermost_of_each_exception() -> None:
     assert {each.frames[-1].function for each in kept} == {f"f{limits.FRAMES - 1}"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("exceptions", "frames", "reason"),
     [(1, 200_000, "frames: at most 200"), (1_000, 200, "exceptions: at most 32")],
@@ -131,6 +132,7 @@ def test_large_context_keeps_fewer_levels_because_each_level_is_read_again() -> 
     assert decode_context(LONG) == [[[["[cut]"]]]]
 
 
+@pytest.mark.long
 def test_large_stack_is_signed_in_several_steps() -> None:
     frames = [Frame(file=f"/a/{'1.' * 118}{number}") for number in range(limits.FRAMES)]
     data = memoryview(encode(ErrorRecord(message="a", exceptions=[ExceptionInfo("E", frames=frames)])))

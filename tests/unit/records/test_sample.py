@@ -98,6 +98,7 @@ def test_id_and_time_of_a_record_are_redacted_too() -> None:
     assert b"hunter2" not in encode(finish(redact_in_steps(record, {})))
 
 
+@pytest.mark.long
 def test_node_can_pause_between_the_texts_of_a_context_and_of_variables() -> None:
     texts = {f"text{number}": "key=a1 " * 30 for number in range(40)}
     raised = ExceptionInfo("E", frames=[Frame(variables=texts)])
@@ -108,6 +109,7 @@ def test_node_can_pause_between_the_texts_of_a_context_and_of_variables() -> Non
         assert len(list(redact_in_steps(record, {}))) >= len(texts)
 
 
+@pytest.mark.long
 def test_sample_can_be_read_again_if_redaction_makes_its_texts_longer() -> None:
     name, message = ("pw=a1 " * 50)[: limits.NAME_CHARS], ("pw=a1 " * 1_400)[: limits.MESSAGE_CHARS]
     record = ErrorRecord(

@@ -238,6 +238,7 @@ def test_tasks_of_celery_and_own_contexts_are_kept() -> None:
     assert "device" not in context
 
 
+@pytest.mark.long
 def test_everything_is_cut_to_the_limits_of_a_record() -> None:
     frames = [{**FRAME, "function": "f" * 9_999}] * 999
     many = [error(value="x " * 99_999, stacktrace={"frames": frames}) for _ in range(99)]

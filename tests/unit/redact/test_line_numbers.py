@@ -5,6 +5,7 @@ import pytest
 from aggregator.redact import redact_strictly, redact_text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "text",
     [

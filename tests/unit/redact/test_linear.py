@@ -157,6 +157,7 @@ def test_no_expression_has_possessive_groups():
             assert not possessive_groups(pattern), f"{name}: write (?>(?:...)*) instead of (?:...)*+"
 
 
+@pytest.mark.long
 def test_every_expression_is_compiled_in_a_variable():
     hidden = re.compile(r"\bre\.(?!compile|escape|Match|Pattern|[A-Z]+\b)\w+\((?!.*re\.escape)")
     for module in MODULES:
@@ -271,6 +272,7 @@ def test_very_long_numbers_of_an_event_are_cut():
     assert event == {"a": [-int("7" * DIGITS), int("7" * DIGITS)]}
 
 
+@pytest.mark.long
 def test_event_with_very_many_numbers_keeps_decimals_as_text():
     """Converting them would take a tenth of a second."""
     assert decode_map(b'{"a":[1.5,2]}') == {"a": [1.5, 2]}

@@ -18,6 +18,7 @@ EMAILS = (
 CARDS = ("4111111111111111", "4111 1111 1111 1111", "5555-5555-5555-4444", "3782 822463 10005")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("value", EMAILS + CARDS)
 def test_no_field_brings_personal_data_into_an_issue(value):
     frame = Frame(value, value, f"/srv/{value}/a.py", 1, True, f"pay('{value}')", {"who": value})

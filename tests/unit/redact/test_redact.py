@@ -132,6 +132,7 @@ def leaks(secret: str, text: str) -> bool:
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("place", PLACES)
 def test_secrets_of_every_shape_are_removed(place: str):
     for text, secret in SHAPES:
@@ -389,6 +390,7 @@ def test_paths_and_quotes_in_a_command_line_do_not_protect_its_password(text: st
     assert redact_text(text) == text.replace("Zebra7Horse", REDACTED)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "command",
     [
@@ -577,6 +579,7 @@ def test_entries_and_typed_lines_lose_only_their_secret(form: str) -> None:
     assert redact_text(form % REDACTED) == form % REDACTED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "form",
     [
@@ -602,6 +605,7 @@ def test_a_hidden_header_list_does_not_take_the_next_name_with_it() -> None:
     assert redacted == """{"Cookie":[redacted]} password='[redacted]'"""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "form",
     [
@@ -890,6 +894,7 @@ def test_password_with_spaces_is_removed_from_the_trace_of_a_shell(form: str) ->
     assert redact_text(form % "abcd efgh ijkl") == form % REDACTED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "form",
     [
@@ -994,6 +999,7 @@ def test_passphrase_that_pprint_wraps_is_removed_from_a_message() -> None:
     assert redact_text(text) == "{'password': '[redacted]',\n 'user': 'bob'}"
 
 
+@pytest.mark.long
 def test_text_with_many_secrets_is_redacted_in_many_steps() -> None:
     text = "pw=Summer " * 400
     assert len(list(make_private_in_steps(text))) >= 400

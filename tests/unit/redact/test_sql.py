@@ -149,6 +149,7 @@ def test_statement_and_reason_stay(name, masked):
     assert mask_sql(fill(MESSAGES[name], ROWS[0])) == masked
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "text",
     [

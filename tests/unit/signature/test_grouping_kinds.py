@@ -156,6 +156,7 @@ def test_code_in_a_printed_object_counts():
     assert count(error(f"Status{{code={code}, id=3}}") for code in ("UNAVAILABLE", "ABORTED")) == 2
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "texts",
     [

@@ -20,6 +20,7 @@ def fill(text, status):
     return ErrorRecord(message=text.replace("@", str(status)).replace("$", HTTPStatus(status).phrase))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "text",
     [
@@ -41,6 +42,7 @@ def test_status_counts_in_name_and_title(text):
     assert all(str(status) in each.title for status, each in signed.items()), signed
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "text",
     [

@@ -30,6 +30,7 @@ def test_records_keep_their_signatures_and_groups():
         assert (signed.name, signed.group) == (name, known.get("group", name)), known["record"]
 
 
+@pytest.mark.long
 def test_redaction_in_the_reporting_program_renames_nothing():
     for known, record in KNOWN:
         assert sign(replace(record, message=redact_text(record.message))).name == known["signature"]

@@ -34,6 +34,7 @@ def count(records):
     return len({sign(record).name for record in records})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("first", "later"),
     [

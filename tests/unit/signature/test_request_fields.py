@@ -23,6 +23,7 @@ def name(line):
     return sign(ErrorRecord(message=read_log_line(line).message)).name
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("referrer", [*REFERRERS, pytest.param(LONG, id="long")])
 def test_referrer_does_not_split_an_error(referrer):
     for line in (PROXY + UPSTREAM + HOST, FILE + HOST):

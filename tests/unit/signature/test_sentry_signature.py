@@ -219,6 +219,7 @@ def test_both_libraries_give_an_exception_the_same_signature(raises: Callable[[]
     assert theirs == ours
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("raises", [frames_of_standard_library, frames_of_a_library])
 def test_signatures_are_the_same_without_frames_of_the_program(raises: Callable[[], object]) -> None:
     error = catch(raises)

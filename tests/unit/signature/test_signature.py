@@ -61,6 +61,7 @@ def test_signatures_and_titles_have_the_documented_format():
             assert "\n" not in signed.title
 
 
+@pytest.mark.long
 def test_equal_errors_have_the_same_group_key_and_place():
     for pair in PAIRS:
         if pair["meet"] and "fingerprint" not in pair["a"]:

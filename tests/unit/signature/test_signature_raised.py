@@ -121,6 +121,7 @@ CALLS: list[tuple[tuple[Any, ...], tuple[Any, ...]]] = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("here", "there"), CALLS, ids=lambda call: str(call[0]))
 def test_same_bug_in_another_place_has_the_same_signature(
     tmp_path: Path, here: tuple[Any, ...], there: tuple[Any, ...]

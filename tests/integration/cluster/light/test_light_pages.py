@@ -125,6 +125,7 @@ async def test_receipt_asks_for_a_pause_that_follows_the_number_of_busy_light_no
         assert await add_machines("many", 10_000, fleet.now()) == 300
 
 
+@pytest.mark.long
 async def test_repeated_and_late_pages_count_once_on_both_holders(tmp_path):
     async with full_nodes(tmp_path) as (_, alice, bob):
         worker = Worker()
@@ -187,6 +188,7 @@ async def test_receipt_admits_that_the_neighbour_refused_or_did_not_answer(tmp_p
         assert (count(alice), count(bob)) == (2, 0)
 
 
+@pytest.mark.long
 async def test_receipt_names_each_refused_page_and_the_others_count(tmp_path):
     async with full_nodes(tmp_path) as (_, alice, _bob):
         worker = Worker()
@@ -197,6 +199,7 @@ async def test_receipt_names_each_refused_page_and_the_others_count(tmp_path):
         assert count(alice) == 4
 
 
+@pytest.mark.long
 async def test_proof_outlives_its_invitation_and_its_voucher(tmp_path):
     async with full_nodes(tmp_path) as (fleet, alice, bob):
         worker = Worker()
@@ -289,6 +292,7 @@ async def test_roles_do_not_mix(tmp_path):
             assert not proves_full_member("worker", shown, Roster(FLEET, verify, verify_peer))
 
 
+@pytest.mark.long
 async def test_machine_has_no_row_after_its_pages_have_expired(tmp_path):
     async with full_nodes(tmp_path) as (fleet, alice, _bob):
         worker = Worker("one-hour")

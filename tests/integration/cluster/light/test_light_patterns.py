@@ -61,6 +61,7 @@ async def test_worker_hears_of_a_mute_and_of_a_split(fleet, autojump_clock):
             assert sender.patterns.book is not before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("edition", [Edition([TYPED]), None])
 async def test_restarted_worker_keeps_its_patterns_and_does_not_ask_again(
     fleet, autojump_clock, edition

@@ -178,6 +178,7 @@ async def test_doctor_does_not_wait_long_behind_a_call_that_hangs(autojump_clock
 # Copies
 
 
+@pytest.mark.long
 async def test_uncopied_page_goes_to_another_node_after_a_minute_but_not_back_and_forth(
     autojump_clock, make_fleet
 ):
@@ -192,6 +193,7 @@ async def test_uncopied_page_goes_to_another_node_after_a_minute_but_not_back_an
     assert gaps(fleet.dialled)[:6] == pytest.approx([60, 120, 240, 480, 900, 900], rel=0.1)
 
 
+@pytest.mark.long
 async def test_lone_node_gets_pages_again_only_after_its_restart_or_with_a_neighbour(
     autojump_clock, make_fleet
 ):
@@ -212,6 +214,7 @@ async def test_lone_node_gets_pages_again_only_after_its_restart_or_with_a_neigh
             assert (node.count_versions(), sender.status().uncopied) == (versions, uncopied)
 
 
+@pytest.mark.long
 async def test_page_is_repeated_if_its_sample_was_not_copied(autojump_clock, make_fleet):
     fleet = make_fleet()
     fleet.nodes[0].copies_samples = False
@@ -311,6 +314,7 @@ async def test_page_from_the_future_waits_and_names_the_clock(autojump_clock, ma
 # Membership, keys and addresses
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shows", ["nothing", "another node's path", "a light membership"])
 async def test_node_that_does_not_prove_its_full_membership_gets_nothing(
     autojump_clock, make_fleet, shows
@@ -366,6 +370,7 @@ async def test_fleet_file_of_a_later_join_stays(autojump_clock, make_fleet):
     assert fleet.file == later
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("skew", [-HOUR, 0, HOUR])
 async def test_new_network_key_is_saved_and_used_also_with_a_wrong_clock(
     autojump_clock, make_fleet, skew
@@ -392,6 +397,7 @@ def test_replaced_key_is_given_up_once_its_successor_has_worked():
     assert Contacts(generation=2).order_keys([new, KEY], START + 3 * HOUR) == [new]
 
 
+@pytest.mark.long
 async def test_learned_address_outlives_the_seed_and_a_restart(autojump_clock, make_fleet):
     fleet = make_fleet(2)
     seed, later = fleet.nodes
@@ -479,6 +485,7 @@ async def test_check_in_finds_the_only_upgraded_node_at_once_and_at_a_stop(autoj
         assert check_ins_at(fleet.nodes[3]) == [ran(1), ran(2)]
 
 
+@pytest.mark.long
 async def test_latest_check_in_waits_over_a_restart_until_a_node_is_upgraded(autojump_clock, make_fleet):
     fleet = make_fleet()
     async with fleet.running() as sender:

@@ -39,6 +39,7 @@ async def test_repeats_wait_as_the_receipt_asks_within_limits(
     assert all(0.9 * pause <= later - earlier <= pause for earlier, later in pairwise(fleet.dialled))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fields", "delivered"),
     [({}, 1), ({"severity": CRITICAL}, 3), ({"release": "1.1"}, 3), ({"environment": "staging"}, 3)],

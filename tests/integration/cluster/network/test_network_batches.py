@@ -40,6 +40,7 @@ async def test_batch_leaves_when_its_first_message_is_due_and_is_not_returned(tm
     assert written == [sent]
 
 
+@pytest.mark.long
 async def test_urgent_message_takes_the_earlier_ones_of_its_author_along(tmp_path):
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(read_delay=read_delay)
@@ -52,6 +53,7 @@ async def test_urgent_message_takes_the_earlier_ones_of_its_author_along(tmp_pat
         assert not stack_of(alice).pubsub.batching._batches
 
 
+@pytest.mark.long
 async def test_full_batch_leaves_at_once(tmp_path, written):
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(read_delay=read_delay)

@@ -186,6 +186,7 @@ def test_rsa_key_of_a_caller_is_refused_without_reading_it() -> None:
         deserialize_public_key(key.SerializeToString())
 
 
+@pytest.mark.long
 async def test_strangers_that_arrive_together_enter_one_at_a_time(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -260,6 +261,7 @@ async def test_few_handshakes_of_one_machine_go_on_in_one_round() -> None:
     assert max(after - before for before, after in pairwise(rounds)) <= 2 * HANDSHAKES
 
 
+@pytest.mark.long
 async def test_node_computes_a_handshake_only_in_its_turn(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", dials=0)
@@ -271,6 +273,7 @@ async def test_node_computes_a_handshake_only_in_its_turn(tmp_path: Path) -> Non
         await linked(alice, bob)
 
 
+@pytest.mark.long
 async def test_connection_survives_a_write_that_is_cancelled(tmp_path: Path) -> None:
     """A node cancels its requests when it stops, and says goodbye afterwards."""
     async with fleet_in(tmp_path) as fleet:
@@ -285,6 +288,7 @@ async def test_connection_survives_a_write_that_is_cancelled(tmp_path: Path) -> 
         assert not connection.is_closed
 
 
+@pytest.mark.long
 async def test_connection_is_forgotten_even_if_closing_it_is_cancelled(tmp_path: Path) -> None:
     """A stranger can delay the goodbye until a deadline cancels it. After 192 of these, nobody could connect."""
     async with fleet_in(tmp_path) as fleet, stranger("one") as one:
@@ -313,6 +317,7 @@ async def test_late_events_of_a_closed_connection_do_not_keep_it_in_memory(tmp_p
         assert not swarm.tag_store._tags
 
 
+@pytest.mark.long
 async def test_node_keeps_no_record_of_a_stranger_that_answers_pings(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger("one") as one:
         alice = await fleet.start("alice", dials=0, repair_after=1000.0, announce_every=1000.0)

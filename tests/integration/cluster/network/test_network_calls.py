@@ -108,6 +108,7 @@ async def test_caller_without_a_place_learns_that_the_node_is_busy_and_members_s
         assert await find_peer(address_of(alice)) == alice.peer_id
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("limit", ["HANDSHAKE_SECONDS", "CALL_SECONDS", "REQUEST_SECONDS"])
 async def test_silent_caller_loses_its_place(tmp_path, monkeypatch, limit):
     for name in ("HANDSHAKE_SECONDS", "CALL_SECONDS", "REQUEST_SECONDS"):

@@ -85,6 +85,7 @@ async def test_a_hostile_pubsub_frame_is_counted_and_harms_nothing(tmp_path: Pat
         assert not fleet.events("network failed")
 
 
+@pytest.mark.long
 async def test_messages_of_a_peer_are_read_when_it_has_become_a_member(tmp_path: Path) -> None:
     """Somebody with an old invitation could keep the node busy for minutes with a few megabytes."""
     subscription = rpc_pb2.RPC(subscriptions=[rpc_pb2.RPC.SubOpts(subscribe=True, topicid=TOPIC)])
@@ -116,6 +117,7 @@ async def test_a_stranger_cannot_fill_the_memory_with_a_stream_that_nobody_reads
         await until(lambda: not alice.peers())
 
 
+@pytest.mark.long
 async def test_a_stranger_that_opens_many_streams_is_disconnected(tmp_path: Path) -> None:
     """Each stream costs a task, and thousands of them delay all others."""
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
@@ -253,6 +255,7 @@ async def test_peer_can_reconnect_often(tmp_path: Path) -> None:
         await until(lambda: trio.lowlevel.current_statistics().tasks_living < tasks + 14)
 
 
+@pytest.mark.long
 async def test_node_remembers_nothing_of_a_stranger_that_has_gone(tmp_path: Path) -> None:
     """Somebody with an old invitation can use a new peer id for each connection."""
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
@@ -268,6 +271,7 @@ async def test_node_remembers_nothing_of_a_stranger_that_has_gone(tmp_path: Path
         assert (pingers, stack.swarm.auto_connector._recent_disconnects) == ({}, {})
 
 
+@pytest.mark.long
 async def test_subscriptions_are_repeated(tmp_path: Path) -> None:
     """The library sends them once for each stream."""
     async with fleet_in(tmp_path) as fleet:
@@ -300,6 +304,7 @@ async def test_a_connected_peer_outside_pubsub_is_repaired(
         await reaches(alice, bob)
 
 
+@pytest.mark.long
 async def test_neighbour_with_two_simultaneous_connections_gets_one_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -341,6 +346,7 @@ async def test_broken_stream_on_a_working_link_leaves_no_task(tmp_path: Path) ->
         await until(lambda: pending() < before + 10)  # without the work-around, each leaves two
 
 
+@pytest.mark.long
 async def test_library_opens_no_connections_by_itself(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", dials=0)
@@ -453,6 +459,7 @@ async def test_small_requests_do_not_each_cause_window_updates(
         assert frames - before < 4 * 50
 
 
+@pytest.mark.long
 async def test_peer_with_recent_messages_is_not_pinged(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair()

@@ -46,6 +46,7 @@ async def test_messages_are_counted_if_the_reader_is_slow_or_the_network_down(tm
         assert lonely.statistics().dropped == 1
 
 
+@pytest.mark.long
 async def test_only_members_receive_and_send_messages(tmp_path: Path) -> None:
     """A node with an old invitation can still open connections."""
     async with fleet_in(tmp_path) as fleet:
@@ -61,6 +62,7 @@ async def test_only_members_receive_and_send_messages(tmp_path: Path) -> None:
         assert await collect(bob, 1) == [b"for bob"]
 
 
+@pytest.mark.long
 async def test_forwarded_message_keeps_the_id_of_its_author(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         bob = await fleet.start("bob", dials=0)

@@ -26,6 +26,7 @@ def test_only_a_name_may_lack_the_peer_id():
         assert not is_seed(bad)
 
 
+@pytest.mark.long
 async def test_name_can_be_tested_and_asked(tmp_path):
     async with fleet_in(tmp_path) as fleet:
         name, key = f"/dns/localhost/tcp/{port_of(await fleet.start('alice'))}", key_of("bob")

@@ -21,6 +21,7 @@ from tests.integration.network_fleet import (
 )
 
 
+@pytest.mark.long
 async def test_each_failure_has_its_own_message(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice")
@@ -37,6 +38,7 @@ async def test_each_failure_has_its_own_message(tmp_path: Path) -> None:
         await until(lambda: not alice.peers())
 
 
+@pytest.mark.long
 async def test_a_successful_join_causes_no_warning_on_the_other_side(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice")

@@ -65,6 +65,7 @@ async def test_requests_share_a_stream_that_closes_after_a_long_pause(
             await until(lambda: streams_of(bob, ECHO) == streams_of(alice, ECHO) == 1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("is_member", "expected"), [(True, 5), (False, 1)])
 async def test_only_members_get_several_answers_at_once(is_member: bool, expected: int) -> None:
     running = list[str]()
@@ -174,6 +175,7 @@ async def test_hostile_request_only_closes_its_own_stream(tmp_path: Path) -> Non
         assert await bob.request(alice.peer_id, ECHO, b"well", PATIENCE) == b"well"
 
 
+@pytest.mark.long
 async def test_a_hostile_answer_is_an_error(tmp_path: Path) -> None:
     answers = [DAMAGED, TOO_LARGE, DAMAGED[:-1], b""]
 

@@ -35,6 +35,7 @@ print(*(name for name, module in sys.modules.items() if module))
 """
 
 
+@pytest.mark.long
 def test_no_installation_has_a_package_that_needs_a_compiler():
     names = set(map(name_of, select([])))
     assert names >= {"libp2p", "noiseprotocol", "pytest", "ruamel-yaml"}

@@ -58,6 +58,7 @@ def test_issue_of_a_quiet_error_becomes_what_it_would_have_been(days):
     assert run_and_list_requests(desk) == {ListIssues}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sentence", [NO_TRACE, *FORMER_NO_TRACE])
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
 def test_words_around_the_gap_stay(sentence, newline):

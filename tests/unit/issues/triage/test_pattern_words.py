@@ -30,6 +30,7 @@ def learn_from(statements):
     return None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("message", "text"),
     [
@@ -67,6 +68,7 @@ def test_ten_values_make_a_pattern_that_matches_any_further_one(message, text):
     assert find_value(pattern, state(message.format("po"), "other")) is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "make",
     [
@@ -115,6 +117,7 @@ def test_long_message_has_one_pattern_for_values_of_any_length():
     assert find_value(pattern, state(message.format("brahmaputra"))) == "brahmaputra"
 
 
+@pytest.mark.long
 def test_no_pattern_is_too_large_for_other_nodes():
     def learn_wide(length):
         chain = [ExceptionInfo(wide * 100), ExceptionInfo("Dry", parent=0, link="cause")]
@@ -134,6 +137,7 @@ def test_full_index_forgets_its_oldest_statement_and_still_learns(monkeypatch):
     assert learn_from([*others, *alike])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("typed", "message", "value"),
     [

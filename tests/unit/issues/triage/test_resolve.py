@@ -68,6 +68,7 @@ def comments(desk):
     return [each.body.partition("\n")[2] for each in desk.github.issues[1].comments]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("release", "after", "reason", "is_regression"),
     [
@@ -234,6 +235,7 @@ def test_ci_failure_and_late_job_return_with_their_next_failure(desk, kind):
     assert (issue(desk).open, progress(desk).reason) == (False, Reason.CLOSED_EXCLUDED)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [1, 2], ids=["with an issue", "without"])
 def test_staging_in_the_same_tally_gives_a_resolved_error_no_open_issue(desk, number):
     rule = Rule(environment="staging", no_issue=True)

@@ -29,6 +29,7 @@ SECRETS = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("field", "typed", "stored"),
     [

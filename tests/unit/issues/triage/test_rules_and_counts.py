@@ -60,6 +60,7 @@ def test_all_conditions_must_fit_in_any_letter_case(conditions, matches):
     assert Rule(**conditions).matches(FACET) is matches
 
 
+@pytest.mark.long
 def test_star_works_as_in_a_shell():
     draw = random.Random(1)
     for _ in range(3_000):
@@ -100,6 +101,7 @@ def test_unnamed_and_overflowed_environments_still_count():
     assert fail(desk, "", 1) == 1
 
 
+@pytest.mark.long
 def test_error_with_more_environments_than_its_summary_names_is_still_excluded():
     desk = add(Desk(github()), Rule(environment="preview-*", no_issue=True))
     assert not any(fail(desk, f"preview-{number}", 5, WINDOW) for number in range(40))
@@ -136,6 +138,7 @@ def test_error_stays_due_for_days_while_staging_goes_on(desk):
     assert fail(desk, "staging", 5, HOUR) == 1
 
 
+@pytest.mark.long
 def test_staging_reopens_nothing_also_after_the_day_has_become_history(desk):
     fail(desk, "production", 3)
     desk.world.now += HOUR

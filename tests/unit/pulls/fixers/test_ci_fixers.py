@@ -203,6 +203,7 @@ def test_schema_refuses_a_wrong_workflow():
     assert "YAML" in why_invalid([Change(WORKFLOW, b"jobs: [")])
 
 
+@pytest.mark.long
 def test_formatter_gets_all_files_with_the_version_and_options_of_the_job():
     paths = [f"shop/m{number:02}.py" for number in range(70)]
     output = "".join(f"Would reformat: {path}\n" for path in paths) + "70 files would be reformatted"

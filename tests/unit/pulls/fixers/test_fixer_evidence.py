@@ -215,6 +215,7 @@ def test_module_of_an_extra_keeps_its_package_optional_unless_the_program_always
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["bin/backup", "scripts/backup", "backup.py"])
 @pytest.mark.parametrize("folder", ["/usr/bin", "/usr/local/sbin", "/opt/depot/venv/bin"])
 def test_script_in_a_system_folder_belongs_to_the_project(path, folder):

@@ -226,6 +226,7 @@ REPAIRED: dict[str, tuple[ErrorRecord, Files, dict[str, str]]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("layout", REPAIRED)
 def test_package_is_added_in_the_style_of_the_others(layout: str) -> None:
     record, files, expected = REPAIRED[layout]

@@ -131,6 +131,7 @@ def test_newest_form_is_found_behind_other_commits_and_a_new_name_of_the_job():
     )
 
 
+@pytest.mark.long
 def test_step_of_another_job_or_after_the_failure_stays_out():
     assert restore(workflow(), workflow() + job(WHOLE, "docs")) is None
     assert restore(workflow() + job(key="docs"), workflow(WHOLE, "docs")) is None

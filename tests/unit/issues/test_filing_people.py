@@ -103,7 +103,6 @@ class Story:
                 self.github.refs.pop(group, None)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", seeds(quick=2, long=60, slow=150))
 def test_every_bug_ends_with_at_most_one_open_issue_whatever_people_do(seed: int) -> None:
     story = Story(seed)

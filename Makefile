@@ -28,14 +28,14 @@ SITUATION ?=
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
 
-demo: $(STAMP) ## crash a program on three local nodes, and show its one issue (half a minute); options: DEMO_ARGS=--help
+demo: $(STAMP) ## crash a program on three local nodes, and show its one issue (20 seconds); options: DEMO_ARGS=--help
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
 
 demo-full: $(STAMP) ## show many bugs, killed nodes, a failed CI run and two fixes (about two minutes)
 	@$(BIN)/python -m tests.demo --full $(DEMO_ARGS)
 
 unit: TEST_WORKERS = 2
-unit: $(STAMP) ## run only the unit tests
+unit: $(STAMP) ## run only the quick unit tests
 	@$(PYTEST) -n $(TEST_WORKERS) -p tests.shares -m '$(TESTS)' tests/unit $(TEST_ARGS)
 
 web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of errors, until Ctrl-C

@@ -15,7 +15,7 @@ from tests.demo.summary import format_full, format_short
 def main(arguments: list[str]) -> int:
     """Run the demo. Returns 0 if every count and every issue is right."""
     parser = argparse.ArgumentParser(
-        prog="python -m tests.demo", description="Run the demo. It takes about half a minute."
+        prog="python -m tests.demo", description="Run the demo. It takes about 20 seconds."
     )
     parser.add_argument(
         "--full",

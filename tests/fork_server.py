@@ -92,6 +92,7 @@ def become(command, environment, directory):
     os.environ.clear()
     os.environ.update(environment)
     sys.argv[1:] = arguments
+    reopen_streams()
     for folder in environment.get("PYTHONPATH", "").split(os.pathsep):
         if os.path.exists(customize := os.path.join(folder, "sitecustomize.py")):
             runpy.run_path(customize)
@@ -103,6 +104,16 @@ def become(command, environment, directory):
             exit_quickly(1)
         exit_quickly(end.code or 0)
     exit_quickly(0)
+
+
+def reopen_streams():
+    """The server's stream objects remember what kind of file they had, such as one that can seek."""
+    for number, name in enumerate(("stdin", "stdout", "stderr")):
+        inherited = getattr(sys, name)
+        stream = open(number, inherited.mode, errors=inherited.errors, closefd=False)  # noqa: SIM115
+        stream.reconfigure(line_buffering=name == "stderr" or stream.isatty())
+        setattr(sys, name, stream)
+        setattr(sys, f"__{name}__", stream)
 
 
 def exit_quickly(status):

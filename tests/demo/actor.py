@@ -95,8 +95,8 @@ class Actor:
         return self._process.pid if self._process else 0
 
     def launch(self) -> None:
-        """Start the node. `wait_ready` waits for it."""
-        command = [sys.executable, "-m", "node.cli", "node", "--config", str(self.config)]
+        """Start the node, with its name as the host name. `wait_ready` waits for it."""
+        command = [sys.executable, "-m", "tests.fleet.named_node", "--config", str(self.config)]
         self._process = self._processes.start(command, self._environment, self.home, self.output)
 
     def wait_ready(self) -> None:

@@ -28,7 +28,7 @@ class Progress:
         """Print the issues that the step has caused, and then the step."""
         self.print_new_issues()
         with self._lock:
-            print(f"{seconds:5.1f} s  {mark}  {text}", file=sys.stderr, flush=True)
+            _print_wrapped(f"{seconds:5.1f} s  {mark}  {text}")
 
     def print_new_issues(self) -> None:
         if not self._stage.actors:  # The stand-in may not have started yet.
@@ -38,10 +38,12 @@ class Progress:
             for reference, (kind, title) in self._stage.hub.titles().items():
                 if reference not in self._printed:
                     self._printed.add(reference)
-                    line = textwrap.shorten(
-                        f"+ {kind} {reference}: {safe(title)}", WIDTH - len(INDENT), placeholder=" ..."
-                    )
-                    print(INDENT + line, file=sys.stderr, flush=True)
+                    _print_wrapped(f"{INDENT}+ {kind} {reference}: {safe(title)}")
+
+
+def _print_wrapped(line: str) -> None:
+    wrapped = textwrap.fill(line, WIDTH, subsequent_indent=f"{INDENT}  ", break_on_hyphens=False)
+    print(wrapped, file=sys.stderr, flush=True)
 
 
 @contextmanager

@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 import trio
 
-from aggregator.text import plural
 from node import sandbox
 from tests.demo import cast, ci, planted, watch
 from tests.demo.cast import BUGS, CHECKOUT, NODES, Bug
@@ -116,9 +115,7 @@ def file_issues(stage: Stage) -> str:
     stage.command(NODES, "config", "set", "github.repository", stage.hub.repository)
     watch.wait_filed(stage)
     issues = list(watch.filers(stage).values())
-    return ", ".join(
-        f"{name} {plural(issues.count(name), 'issue')}" for name in stage.order if name in issues
-    )
+    return ", ".join(f"{name} created {issues.count(name)}" for name in stage.order if name in issues)
 
 
 def kill_before(stage: Stage) -> str:
@@ -280,11 +277,11 @@ _FULL_STEPS = (
     ("Compare the counts", compare_counts),
     ("Choose the node that creates issues", elect_filer),
     ("Create the issues", file_issues),
-    ("Kill it while it creates an issue", kill_before),
+    ("Kill the node while it creates an issue", kill_before),
     ("Create an issue on the next node", file_as_next),
     ("Crash programs without a node", crash_alone),
     ("Restart the killed node", restart_killed),
-    ("Kill it while it creates an issue", kill_after),
+    ("Kill the node while it creates an issue", kill_after),
     ("Restart the killed node", restart_killed),
     ("Create the missing issues", file_rest),
     ("Crash a worker that lacks a package", miss_package),

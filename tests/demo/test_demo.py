@@ -101,12 +101,17 @@ def communicate(process: subprocess.Popen[str]) -> tuple[str, str]:
 
 def finished(process: subprocess.Popen[str], place: Path) -> Demo:
     out, stderr = communicate(process)
-    return Demo(process.returncode, json.loads(out or "{}"), stderr, left_in(place, stderr))
+    return Demo(process.returncode, json.loads(out or "{}"), unwrap(stderr), left_in(place, stderr))
+
+
+def unwrap(stderr: str) -> str:
+    """Join each continuation line to the line before it."""
+    return re.sub(r"\n {15}", " ", stderr)
 
 
 def steps_in(stderr: str) -> list[str]:
     """The titles of the steps. All lines but the first one and those about new issues must be passed steps."""
-    lines = [line for line in stderr.splitlines()[1:] if not line.lstrip().startswith("+ ")]
+    lines = [line for line in unwrap(stderr).splitlines()[1:] if not line.lstrip().startswith("+ ")]
     return [line.split("  ok  ")[1].split(":")[0] for line in lines]
 
 
@@ -143,7 +148,8 @@ def test_short_demo_shows_one_issue_and_the_commands_for_its_fleet_work(place: P
         assert steps_in(stderr) == [name for name, _ in SHORT.steps]
         assert "Issue #1: PaymentError" in out
         assert "**3 times in 24 h**" in out
-        assert "(3 machines)" in " ".join(out.split())
+        machines = re.search(r"in 24 h\*\* on (\w+), (\w+) and (\w+),", out).groups()
+        assert sorted(machines) == ["alice", "bob", "carol"]
         assert max(map(len, (stderr + out).splitlines())) <= WIDTH
         *questions, web, last = re.findall(r"^  (sh .+)", out, re.MULTILINE)
         assert last == " ".join(end)

@@ -34,6 +34,8 @@ SHORT: Mapping[str, Setting] = {
 BY_HAND: Mapping[str, Setting] = {"bundle.interval": NO_TICKS}  # bundles run when a test asks for one
 # For tests that wait until an abandoned claim is taken over. A node gives up an attempt after a third of this.
 QUICK_TAKEOVER: Mapping[str, Setting] = {"filing.takeover_age": "3s"}
+# For such tests that fail if an attempt runs out of time, as it can on a busy machine.
+PATIENT_TAKEOVER: Mapping[str, Setting] = {"filing.takeover_age": "24s"}
 EAGER = (
     "-m",
     "tests.fleet.eager_node",

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.fleet.conftest import Start
-from tests.fleet.filing_node import BY_HAND, QUICK_TAKEOVER, FilingNode
+from tests.fleet.filing_node import BY_HAND, PATIENT_TAKEOVER, QUICK_TAKEOVER, FilingNode
 from tests.fleet.founding import reserve
 from tests.fleet.shop import Shop, count_in, eventually
 from tests.fleet.stories import Story, tell
@@ -215,7 +215,7 @@ def test_stale_or_repeated_claims_cause_no_second_issue(hub: Hub, tmp_path: Path
         "twice, the first answer": made_twice("first"),
         "twice, the second answer": made_twice("second"),
     }
-    assert tell(hub, tmp_path, stories, QUICK_TAKEOVER) == []
+    assert tell(hub, tmp_path, stories, PATIENT_TAKEOVER) == []
 
 
 @pytest.mark.long

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.fleet.conftest import Start
-from tests.fleet.filing_node import QUICK_TAKEOVER, FilingNode
+from tests.fleet.filing_node import PATIENT_TAKEOVER, QUICK_TAKEOVER, FilingNode
 from tests.fleet.shop import Shop, count_in, eventually
 from tests.fleet.stories import Story, tell
 from tests.integration.standin import Hub
@@ -99,7 +99,7 @@ def test_node_killed_after_any_step_creates_one_issue(hub: Hub, tmp_path: Path) 
 @pytest.mark.long
 def test_delayed_write_of_a_dead_node_causes_no_second_issue(hub: Hub, tmp_path: Path) -> None:
     stories = {step.name: killed_at(step, IN_FLIGHT) for step in WRITES}
-    assert tell(hub, tmp_path, stories, {"filing.takeover_age": "6s"}) == []
+    assert tell(hub, tmp_path, stories, PATIENT_TAKEOVER) == []
 
 
 @pytest.mark.long

@@ -16,7 +16,6 @@ from aggregator.ci.template import make_template
 from tests import forked
 from tests.fleet.workflows import Workflows
 from tests.integration.programs import ROOT
-from tests.isolation import own_variables
 
 PROGRAMS = {
     "sudo": "",
@@ -84,7 +83,6 @@ class ActionsRunner(Workflows):
         variables = {
             "PATH": f"{self.folder}:{os.environ['PATH']}",
             "HOME": home,
-            **own_variables(),
             "RUNNER_TEMP": home,
             "RUNNER_TOOL_CACHE": home,
             "GITHUB_OUTPUT": outputs,

@@ -49,13 +49,15 @@ test: $(STAMP) ## run the quick tests (about 90 seconds on two cores)
 	@$(PYTEST) -n $(TEST_WORKERS) -p tests.shares -m '$(TESTS)' $(TEST_ARGS)
 
 # Costly tests differ much in length, so here a worker takes the next file whenever it is free.
-pytest: TEST_WORKERS = 6
+pytest: TEST_WORKERS = 5
+pytest: TESTS = not slow
 pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
 	@$(PYTEST) -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
-test-all: style test ## check style and types, and run the long tests too, as CI does (about 30 minutes on two cores)
-	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='long and not slow'
+test-all: style ## check style and types, and run the long tests too, as CI does (about 30 minutes on two cores)
+	@$(MAKE) --no-print-directory test; quick=$$?; \
+	$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='long and not slow' && exit $$quick
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl
 	@sh tools/check_namespaces.sh

@@ -1,7 +1,7 @@
 """Records the duration and the CPU time of every test, and prints the costliest files and tests.
 
     make test TEST_ARGS='-p tests.costs --costs=costs.jsonl'
-    python -m tests.costs costs.jsonl
+    .venv/bin/python -m tests.costs costs.jsonl
 
 The CPU time includes the processes that a test starts. A fixture that several tests share is charged to the first one.
 Programs in the sandbox are missing from it, because the kernel discards their times when the sandbox is killed.
@@ -21,7 +21,12 @@ SHOWN = 30
 
 
 def pytest_addoption(parser):
-    parser.addoption("--costs", metavar="FILE", help="append the duration and CPU time of each test")
+    parser.addoption("--costs", metavar="FILE", help="write the duration and CPU time of each test")
+
+
+def pytest_configure(config):
+    if not hasattr(config, "workerinput"):
+        Path(config.getoption("costs")).write_text("")
 
 
 @pytest.hookimpl(wrapper=True)

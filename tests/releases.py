@@ -25,7 +25,8 @@ def unpack_release(revision):
     subprocess.run(["tar", "x"], cwd=unpacked, input=archive, check=True)
     if commit.startswith(IMPORTS_ALL_OF_LIBP2P):
         # This environment lacks the dependencies of libp2p that a node does not use.
-        shutil.copy(ROOT / "node/cluster/slim_libp2p.py", unpacked / "node/__init__.py")
+        (unpacked / "node/__init__.py").unlink()
+        (unpacked / "node/__init__.py").symlink_to(ROOT / "node/cluster/slim_libp2p.py")
     try:
         unpacked.rename(source)
     except OSError:  # Another worker has unpacked the same commit in the meantime.

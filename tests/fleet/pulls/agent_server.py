@@ -1,0 +1,20 @@
+"""A fork server in the environment of the coding agent, because importing LiteLLM takes several seconds.
+
+It runs with the agent's Python. The agent's program must be saved as `agent_program.py` in the working directory.
+"""
+
+import gc
+import os
+import sys
+from importlib import import_module
+from pathlib import Path
+
+if __name__ == "__main__":
+    sys.path += [os.getcwd(), str(Path(__file__).parents[3])]
+    for name in ("agents.default", "environments.local", "models.litellm_model"):
+        import_module(f"minisweagent.{name}")
+    gc.freeze()
+
+    from tests.fork_server import become, serve
+
+    become(**serve())

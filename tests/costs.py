@@ -40,7 +40,7 @@ def pytest_runtest_protocol(item):
             "marks": [name for name in ("long", "slow") if item.get_closest_marker(name)],
             "began": round(began, 2),
             "seconds": round(time.time() - began, 3),
-            "cpu": round(cpu_seconds(os.getpid()) - cpu_before, 2),
+            "cpu": round(max(0, cpu_seconds(os.getpid()) - cpu_before), 2),
         }
         with open(item.config.getoption("costs"), "a") as costs:
             costs.write(json.dumps(cost) + "\n")

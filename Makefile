@@ -44,7 +44,7 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's pictures of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: $(STAMP) ## run the quick tests (about 90 seconds on two cores)
+test: $(STAMP) ## run the quick tests (about 100 seconds on two cores)
 	@sh tools/check_namespaces.sh
 	@$(PYTEST) -n $(TEST_WORKERS) -p tests.shares -m '$(TESTS)' $(TEST_ARGS)
 
@@ -55,7 +55,7 @@ pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
 	@$(PYTEST) -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
-test-all: style ## check style and types, and run the long tests too, as CI does (about 30 minutes on two cores)
+test-all: style ## check style and types, and run the long tests too, as CI does (about 40 minutes on two cores)
 	@$(MAKE) --no-print-directory test; quick=$$?; \
 	$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='long and not slow' && exit $$quick
 

@@ -1,7 +1,7 @@
 """A pytest plugin that gives each worker of xdist a fixed share of the test files: `-p tests.shares -n 4`.
 
-Normally every worker collects the whole suite, which takes about as long as running its part of the quick tests. Here
-a worker imports only its own files. An idle worker cannot help a busy one, so this suits only tests that are short.
+By default, every worker imports all test files, and that takes about as long as the quick tests themselves. With this
+plugin, a worker imports only its own files. An idle worker cannot help a busy worker, so use it only for short tests.
 """
 
 import zlib

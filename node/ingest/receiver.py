@@ -54,6 +54,7 @@ LONG_ROUND = 0.01  # Most rounds take fewer seconds than this.
 # While a heavy account waits, the node polls for light accounts at this interval, in seconds.
 BREAK_POLL = 0.001
 LAST_WORDS = 0.5  # When the node stops, a shell script gets this many seconds to finish its record.
+LISTENERS = 2  # the stream socket and the datagram socket
 
 IN = select.EPOLLIN | select.EPOLLRDHUP
 OUT = select.EPOLLOUT
@@ -430,8 +431,11 @@ class Receiver:
         while True:
             await wait_beat(SWEEP)
             self._epoll.modify(self._stream.socket, select.EPOLLIN)
+            # A ready socket waits for an overloaded node, so the delay is not the client's fault.
+            ready = dict(self._epoll.poll(0, len(self._connections) + LISTENERS))
             for connection in list(self._connections.values()):
-                if connection.stuck and trio.current_time() - connection.since > PATIENCE:
+                is_overdue = trio.current_time() - connection.since > PATIENCE
+                if connection.stuck and is_overdue and connection.handle not in ready:
                     self._batcher.count_ended("slow")
                     self._send_away(connection, f"nothing arrived for {PATIENCE:.0f} s")
 

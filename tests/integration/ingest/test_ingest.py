@@ -702,6 +702,31 @@ async def test_a_client_that_does_not_finish_a_frame_is_disconnected(
         assert await quiet.answer() == {"ack": 1}
 
 
+async def test_a_client_that_waits_for_an_overloaded_node_is_not_disconnected(
+    tmp_path: Path, mock_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(batcher, "ROOM", 10)
+    async with ingesting(tmp_path) as node:
+        busy = [await node.talk() for _ in range(2)]
+        shell, stalled = await node.talk(), await node.talk()
+        for number, talker in enumerate(busy):
+            await talker.hello(bytes([number]) * 16)
+        await node.until(lambda: node.counted("connections") == 4)
+        node.gate.shut()
+        # The node reads nothing more while one batch is being written and the next one is full.
+        for talker in busy:
+            await talker.send(*numbered([error(n) for n in range(10)]))
+            await trio.testing.wait_all_tasks_blocked(0.01)
+        await shell.stream.send_all(msgspec.json.encode(error(11)) + b"\n")
+        mock_clock.jump(receiver.PATIENCE + 2 * receiver.SWEEP)
+        try:
+            assert "nothing arrived" in (await stalled.answer())["error"]
+        finally:
+            node.gate.open.set()
+        assert (await shell.line())["ack"] == 1
+        assert node.counts()[title(11)] == 1
+
+
 @pytest.mark.long
 async def test_the_node_reads_no_more_from_a_client_that_does_not_read_its_answers(
     tmp_path: Path,

@@ -50,10 +50,11 @@ test: $(STAMP) ## run the quick tests (about 100 seconds on two cores)
 
 # Costly tests differ much in length, so here a worker takes the next file whenever it is free.
 pytest: TEST_WORKERS = 5
+pytest: TEST_ORDER = --no-loadscope-reorder
 pytest: TESTS = not slow
 pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
-	@$(PYTEST) -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
+	@$(PYTEST) -n $(TEST_WORKERS) --dist loadfile $(TEST_ORDER) -m '$(TESTS)' $(TEST_ARGS)
 
 test-all: style ## check style and types, and run the long tests too, as CI does (about 40 minutes on two cores)
 	@$(MAKE) --no-print-directory test; quick=$$?; \
@@ -63,8 +64,9 @@ faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.faults --faults "$(FAULTS)" --rounds $(ROUNDS) --jobs $(JOBS) --seed $(SEED_START) --log "$(LOG)" $(FAULT_ARGS)
 
+# The files with the most tests start first, because the fixers alone take half an hour.
 slow: ## run the slow tests, as the nightly job does: more seeds and kills, fixers with real packages (under an hour)
-	@$(MAKE) --no-print-directory pytest TESTS=slow TEST_WORKERS=$(TEST_WORKERS)
+	@$(MAKE) --no-print-directory pytest TESTS=slow TEST_WORKERS=$(TEST_WORKERS) TEST_ORDER=--loadscope-reorder
 
 simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)

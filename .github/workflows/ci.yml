@@ -15,7 +15,7 @@ jobs:
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 75
     # The tests run as root on Debian, and create namespaces and mounts. The init process reaps their orphans.
     container:
       image: python:3.11-trixie

@@ -7,7 +7,7 @@ FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
 # Tests often wait, so there are more workers than cores.
-TEST_WORKERS ?= 3
+TEST_WORKERS ?= 4
 TESTS = not slow and not long
 # Some tests run make themselves, and must not inherit the options of test-all.
 PYTEST = MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest
@@ -65,6 +65,7 @@ faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make
 	@$(BIN)/python -m tests.faults --faults "$(FAULTS)" --rounds $(ROUNDS) --jobs $(JOBS) --seed $(SEED_START) --log "$(LOG)" $(FAULT_ARGS)
 
 # The files with the most tests start first, because the fixers alone take half an hour.
+slow: TEST_WORKERS = 3
 slow: ## run the slow tests, as the nightly job does: more seeds and kills, fixers with real packages (under an hour)
 	@$(MAKE) --no-print-directory pytest TESTS=slow TEST_WORKERS=$(TEST_WORKERS) TEST_ORDER=--loadscope-reorder
 

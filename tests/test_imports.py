@@ -6,7 +6,11 @@ from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
+import pytest
+
 from tests.surface.old_paths import OLD_PATHS
+
+pytestmark = pytest.mark.long  # These tests parse the whole source.
 
 ROOT = Path(__file__).parent.parent
 FILES = {

@@ -44,7 +44,7 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's pictures of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: $(STAMP) ## run the quick tests (about 100 seconds on two cores)
+test: $(STAMP) ## run the quick tests (under two minutes on two cores)
 	@sh tools/check_namespaces.sh
 	@$(PYTEST) -n $(TEST_WORKERS) -p tests.shares -m '$(TESTS)' $(TEST_ARGS)
 

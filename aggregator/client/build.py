@@ -16,6 +16,7 @@ from shlex import quote
 import aggregator
 from aggregator import limits
 from aggregator.client.capture import is_library
+from aggregator.client.settings import BLANKS
 from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.redact import (
     ALLOWED,
@@ -67,7 +68,7 @@ class Builder:
         """The record without its number. May raise what an object of the program raises."""
         self._read_environment()
         service = str(capture.service or self.settings.service)
-        release = str(capture.release or self.settings.release)  # programs also give numbers
+        release = _read_release(capture.release or self.settings.release)
         fields: Map = {
             "id": capture.id,
             "type": self._redact(capture.type, limits.NAME_CHARS),
@@ -280,3 +281,9 @@ def working_directory() -> str:
         return os.getcwd()
     except OSError:  # it was removed
         return ""
+
+
+def _read_release(given: object) -> str:
+    """Programs also give a number, the content of a file, or the output of `git rev-parse` as bytes."""
+    text = given.decode(errors="replace") if isinstance(given, (bytes, bytearray)) else str(given)
+    return text.strip(BLANKS)

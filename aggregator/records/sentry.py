@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
+from aggregator.counts.release_names import trim_release
 from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.records.fields import (
     Map,
@@ -140,7 +141,7 @@ def _read_event(event: Map, service: str, salt: bytes, read_frames: ReadFrames) 
     fingerprint = read_fingerprint(event, message.text, exception, stacks[0] if stacks else [])
     handled, ended = _read_outcome(event, exception)
     stack_trace = message.stack_trace if is_message else ""
-    release = as_text(event.get("release"))
+    release = trim_release(as_text(event.get("release")))
     # Redaction finds the password of an address only before its `@`.
     package, _, version = ("", "", release) if "://" in release else release.rpartition("@")
     record = ErrorRecord(

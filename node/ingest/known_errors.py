@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import pack
+from aggregator.counts.release_names import trim_release
 from aggregator.counts.tally import Key, Seen, counted_name
 from aggregator.patterns.statement import read_statement
 from aggregator.probes import find_freedom
@@ -259,7 +260,7 @@ class KnownErrors:
             severity=limits.SEVERITIES.index(severity),
             service=statement.service,
             user=user,
-            release=_counted_name(sent.release),
+            release=_counted_name(trim_release(sent.release)),
             environment=_counted_name(sent.environment),
             cause=cause.hash,
             ended=record.ended,

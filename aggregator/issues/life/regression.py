@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from aggregator.counts.tally import Total, counted_name
+from aggregator.counts.release_names import counted_release
+from aggregator.counts.tally import Total
 from aggregator.github import ReadSample, Steps, ask
 from aggregator.issues.code.lookup import find_provenance
 from aggregator.issues.kinds.interface import IssuePlan
@@ -29,7 +30,7 @@ def explain_return(work: WorkView, plan: IssuePlan, closing: Closing) -> Steps[I
     sample = yield from _read_sample(task.bundle.total, spans, new, closing)
     if sample is None:
         return plan
-    releases = _find_last_before(spans, closing, new), counted_name(sample.release)
+    releases = _find_last_before(spans, closing, new), counted_release(sample.release)
     settings = replace(work.settings, code_owners=False)  # The issue keeps its assignees.
     found = yield from find_provenance(task.repository, sample, settings, releases)
     if found == Provenance():
@@ -58,7 +59,7 @@ def _read_sample(
     named = [replace(newest, samples=(name,), sources=frozenset()) for name in dict.fromkeys(names)]
     for each in [newest, *named[:_SAMPLES]]:
         sample = yield from ask(ReadSample(each))
-        if sample and counted_name(sample.release) in releases:
+        if sample and counted_release(sample.release) in releases:
             return sample
     return None
 

@@ -11,7 +11,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.counts.tally import counted_name
+from aggregator.counts.release_names import counted_release, is_same_release
 from aggregator.counts.trend import Part, Scope, parts_of
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import known_total, signatures_of
@@ -224,8 +224,8 @@ class ErrorList:
         records = await self._read_samples(signatures) or await self._fetch_samples(group)
         if not (release := find_newest_release(parts)):
             return records
-        records.sort(key=lambda each: counted_name(each.release) != release)
-        if records and counted_name(records[0].release) == release:
+        records.sort(key=lambda each: not is_same_release(counted_release(each.release), release))
+        if records and is_same_release(counted_release(records[0].release), release):
             return records
         # Its sample is elsewhere.
         newer = await self._search.occurrences.find_record(signatures, release)

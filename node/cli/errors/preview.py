@@ -20,6 +20,7 @@ from aggregator import limits
 from aggregator.counts.affected import bit_of, pack
 from aggregator.counts.facets import Facet
 from aggregator.counts.history import KEPT_DAYS
+from aggregator.counts.release_names import trim_release
 from aggregator.counts.tally import Total, counted_name
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
@@ -272,7 +273,7 @@ def bundle_of(record: ErrorRecord, signed: Signed, now: float, config: Config) -
     """The bundle of one record, as if no other error had ever occurred."""
     at = min(record.seconds(now), now)
     service, release, environment = map(
-        counted_name, (record.service, record.release, record.environment)
+        counted_name, (record.service, trim_release(record.release), record.environment)
     )
     total = Total(
         count=record.count,

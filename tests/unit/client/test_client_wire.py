@@ -122,6 +122,12 @@ def test_names_that_are_no_text_lose_no_error() -> None:
     assert (got["service"], got["release"]) == ("7", "1.4")
 
 
+@pytest.mark.parametrize("release", ["7.1.0\n", b"7.1.0\n", b"\xef\xbb\xbf7.1.0\r\n", " 7.1.0 "])
+def test_a_release_from_a_file_or_a_command_is_trimmed(release) -> None:
+    got = Builder(Settings({}, release=release)).record(Capture("id-1", 0.0, "t", "m", "ValueError"))
+    assert got["release"] == "7.1.0"
+
+
 def test_record_that_cannot_be_shortened_enough_is_an_error(codec: Codec) -> None:
     with pytest.raises(ValueError, match="does not fit"):
         encode_record(

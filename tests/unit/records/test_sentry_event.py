@@ -86,6 +86,7 @@ def test_service_is_the_tag_or_the_name_in_the_dsn(event: Any, service: str, rel
     ("event", "service"),
     [
         ({"release": "@acme/shop@1.0", "extra": {"sys.argv": ["worker.py"]}}, "@acme/shop"),
+        ({"release": "\ufeffshop@1.0\n"}, "shop"),
         ({"release": "1.0", "extra": {"sys.argv": ["/srv/worker.py", "--fast"]}}, "worker"),
         ({"extra": {"sys.argv": ["/srv/shop/__main__.py"]}}, "shop"),
         ({"extra": {"sys.argv": ["-c"]}}, ""),

@@ -1,7 +1,7 @@
 """Finds the releases that cannot have a fix, because their version is below one that failed.
 
 Only versions of one user, service and prefix are compared: `app@2.3.7` is below `app@2.4.0`, but not below `web@3`.
-If the numbers are equal, the ending decides: `-rc.1` is below `-rc.3`, and the build `+38` is below `+41`.
+If the numbers are equal, the ending decides: `-preview.3` is below `-rc.1`, and the build `+38` is below `+41`.
 """
 
 import re
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from aggregator.counts.day import DAY
 from aggregator.counts.facets import count_facets
+from aggregator.counts.release_names import read_release, trim_release
 from aggregator.counts.tally import Tally, UserRelease
 from aggregator.issues.life.releases import Span
 
@@ -21,6 +22,11 @@ _DOTTED = re.compile(r"[0-9]+(?:\.[0-9]+)+")  # an ending such as `-rc1` or `+bu
 # `v41` or `build-41`. With seven digits, it may be a commit.
 _SINGLE = re.compile(r"(?<![0-9A-Za-z])v?([0-9]{1,6})\Z")
 _DESCRIBED = re.compile(r"\A-([0-9]+)-g[0-9a-f]+\Z")  # `git describe` counts the commits after a tag.
+_PREVIEW = re.compile(r"\A[-._]?pre(?:view)?(?![a-z])", re.IGNORECASE)
+_PRERELEASE = re.compile(
+    r"[-._]?(?:(?:dev|alpha|beta|preview|pre|rc)(?![a-z])|[abc][-.]?[0-9])", re.IGNORECASE
+)
+_NUMBERED = re.compile(r"-[0-9]+")  # npm puts `2.4.0-1` below `2.4.0`, and Debian puts it above.
 _BUILD = re.compile(
     r"(?:build[.-]?)?([0-9]+(?:\.[0-9]+)*)"
 )  # Any other build, such as a commit, has no order.
@@ -36,6 +42,10 @@ class Version(NamedTuple):
 class _Ending(NamedTuple):
     stage: "Stage"  # This is the ending up to `+`, such as `-rc.1`, as an ending of the version 0.
     build: tuple[int, ...]  # It is empty if there is no build number.
+    is_preview: (
+        bool  # `packaging` reads a preview as a release candidate, but .NET publishes previews first.
+    )
+    is_numbered: bool  # The stage is only a number, so it has an order only among such stages.
 
 
 @lru_cache(maxsize=8_192)
@@ -60,11 +70,31 @@ def is_below(release: str, other: str) -> bool:
     if version.numbers != others.numbers:
         return version.numbers < others.numbers
     ending, other_ending = _read_ending(release), _read_ending(other)
-    if not ending or not other_ending:
+    if not ending or not other_ending or ending.is_numbered != other_ending.is_numbered:
         return False
+    if (
+        ending.is_preview != other_ending.is_preview
+        and _is_candidate(ending)
+        and _is_candidate(other_ending)
+    ):
+        return ending.is_preview
     if ending.stage != other_ending.stage:
         return ending.stage < other_ending.stage
     return bool(ending.build and other_ending.build) and ending.build < other_ending.build
+
+
+def is_prerelease(release: str) -> bool:
+    """Whether the version is a dev, alpha, beta, preview or rc release."""
+    return bool(_PRERELEASE.match(_find_ending(read_release(release).bare_version)))
+
+
+def _find_ending(release: str) -> str:
+    found = _DOTTED.search(release, release.rfind("@") + 1)
+    return release[found.end() :] if found else ""
+
+
+def _is_candidate(ending: _Ending) -> bool:
+    return ending.stage.pre is not None and ending.stage.pre[0] == "rc"
 
 
 @lru_cache(maxsize=1_024)
@@ -72,14 +102,18 @@ def _read_ending(release: str) -> _Ending | None:
     """The text after the numbers. It is None if that text has no known order, as in `2.4.0-hotfix`."""
     from packaging import version  # Few fleets have two releases with the same numbers.
 
-    found = _DOTTED.search(release, release.rfind("@") + 1)
-    stage, _, build = (release[found.end() :] if found else "").partition("+")
+    stage, _, build = _find_ending(trim_release(release)).partition("+")
     try:
         parsed = version.Version("0" + _DESCRIBED.sub(r".post\1", stage))
     except version.InvalidVersion:
         return None
     numbers = _BUILD.fullmatch(build)
-    return _Ending(parsed, tuple(map(int, numbers[1].split("."))) if numbers else ())
+    return _Ending(
+        stage=parsed,
+        build=tuple(map(int, numbers[1].split("."))) if numbers else (),
+        is_preview=bool(_PREVIEW.match(stage)),
+        is_numbered=bool(_NUMBERED.fullmatch(stage)),
+    )
 
 
 def find_lower_releases(spans: Sequence[Span], at: float, failed: Collection[str]) -> set[UserRelease]:

@@ -56,6 +56,13 @@ def is_reopened_by(desk, release, service="shop"):
         ("v2.4.0-12-gabc1234", "v2.4.0-3-gdef5678", False),
         ("v2.4.0", "v2.4.0-3-gdef5678", True),
         ("2.4.0", "2.4.0-hotfix", True),
+        ("2.4.0-preview.3", "2.4.0-rc.1", True),
+        ("2.4.0-rc.1", "2.4.0-preview.3", False),
+        ("2.4.0-preview.3", "2.4.0-preview.2", False),
+        ("2.4.0-preview.1", "2.4.0-beta.7", False),
+        ("2.4.0-1", "2.4.0", True),
+        ("2.4.0", "2.4.0-1", True),
+        ("2.4.0-2", "2.4.0-1", False),
     ],
 )
 def test_versions_compare_number_by_number(failed, later, reopens):

@@ -91,10 +91,10 @@ class Ledger(Summaries):
             if before and not continues(tally, before):
                 rewritten.add(tally.signature)
             elif before and sums.add_repeats(tally, machine, before):
-                self._add_tally(tally, window, peer, (), counted=before.count)
+                self._add_tally(tally, window, peer, (), counted=before.count, before=before)
                 continue
             sums.add(tally, machine, before)
-            self._add_tally(tally, window, peer, (machine,))
+            self._add_tally(tally, window, peer, (machine,), before=before)
             if before:
                 self._count(before, window, -before.count)
             if tally.cause and (before is None or before.cause != tally.cause):

@@ -1,7 +1,8 @@
 """When the fleet first and last saw each release of each service.
 
-A tally does not record when each of its releases began to fail, and the daily history knows even less. But a node
-receives a tally soon after it changes. So the node notes the time whenever it counts a release, and keeps the earliest.
+A tally does not record when each of its releases failed, and the daily history knows even less. But a node receives a
+tally soon after it changes, and can see whose count has grown. So each version of a tally gives two bounds for a
+release: a time by which it had failed, and a time at or after which it failed. The node keeps the tightest bounds.
 """
 
 from collections.abc import Iterable
@@ -17,7 +18,7 @@ class Sighting(msgspec.Struct, array_like=True, gc=False):
     service: Name
     release: Name
     first: Moment
-    last: Moment
+    last: Moment  # It may precede `first` if the release was only seen in counts that it shared.
 
 
 class Sightings:
@@ -29,14 +30,16 @@ class Sightings:
     def to_list(self) -> list[Sighting]:
         return list(self._found.values())
 
-    def note_counts(self, service: str, counted: Tally | Total) -> None:
-        releases, last = counted.releases, counted.last
+    def note_counts(self, service: str, counted: Tally | Total, before: Tally | None = None) -> None:
+        """`before` is the previous version of this tally, if the node had one."""
+        releases = counted.releases
         # Only the first release has a known beginning, and only if every occurrence named a release.
-        first = counted.first if sum(releases.values()) >= counted.count else last
-        for release in releases:
+        first = counted.first if sum(releases.values()) >= counted.count else counted.last
+        for release, count in releases.items():
+            has_latest = count > before.releases.get(release, 0) if before else count >= counted.count
             if release != OTHER:
-                self.note(service, release, first, last)
-            first = last
+                self.note(service, release, first, counted.last if has_latest else counted.first)
+            first = counted.last
 
     def note(self, service: str, release: str, first: float, last: float) -> None:
         if known := self._found.get((service, release)):

@@ -242,16 +242,22 @@ class Summaries:
             self._errors[signature].is_stale = True
 
     def _add_tally(
-        self, tally: Tally, window: int, peer: str, machines: Collection[int], counted: int = 0
+        self,
+        tally: Tally,
+        window: int,
+        peer: str,
+        machines: Collection[int],
+        counted: int = 0,
+        before: Tally | None = None,
     ) -> None:
-        """`counted`: the occurrences that an earlier version of this tally has added."""
+        """`before` is the previous version of this tally. `counted` of its occurrences stay in the summary."""
         error = self._errors.get(tally.signature) or self._insert(
             tally.signature, ErrorSummary(group_of(tally), tally.related_key, (peer, tally.user))
         )
         error.describe(tally)
         error.add_machines(machines)
         if tally.releases:
-            self.unsaved_releases.note_counts(tally.service, tally)
+            self.unsaved_releases.note_counts(tally.service, tally, before)
         if tally.at_least:
             error.mark_undercounted(tally.service, window)
             self._larger.add(error.group)

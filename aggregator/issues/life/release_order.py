@@ -9,7 +9,7 @@ from functools import cmp_to_key
 from typing import NamedTuple
 
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.release_names import read_release
+from aggregator.counts.release_names import read_release, trim_release
 from aggregator.counts.sightings import Sighting
 from aggregator.counts.tally import OTHER, ServiceFilter
 from aggregator.issues.first_seen import find_first_seen
@@ -33,8 +33,10 @@ class ReleaseOrder:
         by_key: dict[str, Release] = {}
         for each in sorted(sightings, key=lambda each: (each.first, each.release)):
             key = read_release(each.release).key
-            known = by_key.get(key) or Release(each.service, each.release, key, each.first, each.last)
-            by_key[key] = known._replace(last=max(known.last, each.last))
+            known = by_key.get(key) or Release(
+                each.service, trim_release(each.release), key, each.first, 0.0
+            )
+            by_key[key] = known._replace(last=max(known.last, each.first, each.last))
         self.releases = _sort_versions(list(by_key.values()))
         self._places = {release.key: place for place, release in enumerate(self.releases)}
 

@@ -59,13 +59,18 @@ def test_merging_depends_neither_on_order_nor_on_repeats():
         assert count_by_month(versions) == {1: highest}
 
 
-def test_a_later_release_of_a_tally_is_dated_by_the_first_version_that_had_it():
+def test_a_release_is_dated_only_by_the_versions_of_a_tally_in_which_its_count_grew():
     seen = Sightings()
-    seen.note_counts("shop", tally(1, 2, first=10.0, last=20.0, releases={"a": 1, "b": 1}))
-    seen.note_counts("shop", tally(1, 9, first=10.0, last=90.0, releases={"a": 1, "b": 7, OTHER: 1}))
-    seen.note_counts("web", tally(1, 2, first=10.0, last=20.0, releases={"a": 1}))
+    first = tally(1, 2, first=10.0, last=20.0, releases={"a": 1, "b": 1})
+    second = tally(1, 9, first=10.0, last=90.0, releases={"a": 1, "b": 7, OTHER: 1})
+    seen.note_counts("shop", first)
+    seen.note_counts("shop", second, before=first)
+    seen.note_counts("shop", tally(1, 50, first=5.0, last=99.0, releases={"b": 30, "a": 20}))
+    seen.note_counts("web", tally(1, 2, first=10.0, last=20.0, releases={"a": 2}))
+    seen.note_counts("mail", tally(1, 2, first=10.0, last=20.0, releases={"a": 1}))
     assert seen.to_list() == [
-        Sighting("shop", "a", 10.0, 90.0),
-        Sighting("shop", "b", 20.0, 90.0),
-        Sighting("web", "a", 20.0, 20.0),
+        Sighting("shop", "a", 10.0, 10.0),
+        Sighting("shop", "b", 5.0, 90.0),
+        Sighting("web", "a", 10.0, 20.0),
+        Sighting("mail", "a", 20.0, 10.0),
     ]

@@ -47,6 +47,10 @@ NO_CONNECTION = re.compile(
     r"|connection to server at|no route to host|unreach|econnreset|etimedout|dial tcp|read timed out"
 )
 _DISK_FULL = re.compile(r"no space left on device|enospc|disk (?:is )?full|not enough space on the disk")
+# These failures name no address, so their cause is an exception.
+_NO_ADDRESS = re.compile(
+    r"gaierror|name or service not known|name resolution|enotfound|unknownhost|no such host"
+)
 _HOST = r"(?P<host>[\w.:\-]{1,253}+)"
 _PORT = r"(?P<port>\d{2,5})\b(?!->|\.\d)"  # Go puts the own port before an arrow
 # `pid:4242` and `worker.kt:42` only look like addresses
@@ -106,6 +110,16 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
 
 def is_extension_cause(cause: str) -> bool:
     return len(cause) == len(EXTENSION_MARK) + 2 * HASH_BYTES and cause.startswith(EXTENSION_MARK)
+
+
+def is_external(words: str) -> bool:
+    """Whether the name of a cause concerns a connection, a host name or a full disk. Any other cause is a bug.
+
+    `words` are the `text` of the cause, or else the title of one of its errors.
+    """
+    words = words.lower()
+    forms = NO_CONNECTION, _NO_ADDRESS, _DISK_FULL
+    return words.startswith("no connection to ") or any(form.search(words) for form in forms)
 
 
 def _describe_failure(kind: str, message: str) -> str:

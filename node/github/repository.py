@@ -85,7 +85,8 @@ class Session:
         # by id of the repository: sha of the tree that claims point at
         self.claim_trees: dict[int, str] = {}
         # by id of the repository: its files, and the elapsed time when they were read
-        self.trees: dict[tuple[int, str], tuple[Tree, float]] = {}  # by repository and release
+        # The key is a repository, a release and its service.
+        self.trees: dict[tuple[int, str, str], tuple[Tree, float]] = {}
         # by id of the repository and address: the last answers to conditional requests about runs
         self.answers: dict[int, dict[str, Any]] = {}
         self.pages: dict[str, Any] = {}  # by address: the same about pull requests

@@ -22,9 +22,9 @@ class WireEntry(msgspec.Struct, frozen=True):
 
 
 async def read_tree(session: Session, call: ReadTree) -> Tree:
-    """Two requests, and up to three more for a release."""
+    """Two requests, and one more for each name that a release may have in git."""
     repository = await session.readable(call.repository)
-    now, key = session.clock.elapsed(), (repository.id, call.release)
+    now, key = session.clock.elapsed(), (repository.id, call.release, call.service)
     if (known := session.trees.get(key)) and now - known[1] < TREE_AGE:
         return known[0]
 
@@ -43,7 +43,7 @@ async def read_tree(session: Session, call: ReadTree) -> Tree:
         return Tree(f"{repository.html_url}/blob/{sha}", paths, sha, is_release=bool(call.release))
 
     sha = "" if call.release else (await read_head(session, ReadHead(call.repository))).sha
-    for ref in list_refs(call.release):
+    for ref in list_refs(call.release, call.service):
         sha = sha or await session.client.read(partial(find_commit, ref))
     tree = await (session.client.read(read) if sha else read_tree(session, ReadTree(call.repository)))
     session.trees.pop(key, None)

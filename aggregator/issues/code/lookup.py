@@ -27,6 +27,7 @@ from aggregator.issues.code.files import (
 )
 from aggregator.issues.code.owners import LOCATIONS, find_owners
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text.release_text import restore_release
 from aggregator.issues.text.source import ReadTree, Tree, list_refs
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.redact import redact_public, redact_strictly
@@ -53,7 +54,7 @@ def find_provenance(
     frames = (yield from ask(Compute(partial(find_own_frames, sample)))) if sample and is_wanted else []
     tree, service = Tree(), sample.service if sample else ""
     if sample and any(frame.file and frame.line > 0 for frame in frames):
-        tree = (yield from _ask_or_none(ReadTree(repository, sample.release))) or tree
+        tree = (yield from _ask_or_none(ReadTree(repository, sample.release, service))) or tree
     directory = yield from ask(Compute(partial(find_directory, service, tree.paths)))
     candidates = yield from ask(
         Compute(lambda: [(frame, find_candidates(frame, directory, tree.paths)) for frame in frames])
@@ -61,7 +62,8 @@ def find_provenance(
 
     expressions = _list_files(tree, candidates)
     expressions += _CODEOWNERS if settings.code_owners and candidates and candidates[0][1] else ()
-    if all(refs := [list_refs(release) for release in releases]):
+    refs = [list_refs(restore_release(release, sample), service) for release in releases]
+    if all(refs):
         expressions += [*refs[0], *refs[1]]
     call = ReadObjects(repository, tuple(dict.fromkeys(expressions)))
     objects: Mapping[str, GitObject] = ((yield from _ask_or_none(call)) if expressions else None) or {}
@@ -76,7 +78,7 @@ def find_provenance(
         found = replace(found, commit=tree.commit, changes=changes) if changes else found
     else:
         found = Provenance(owners=found.owners)
-    return (yield from _add_comparison(repository, found, releases, objects))
+    return (yield from _add_comparison(repository, found, releases, refs, objects))
 
 
 def _ask_or_none(call: Call[T]) -> Steps[T | None]:
@@ -135,13 +137,14 @@ def _redact(change: LastChange) -> LastChange:
 
 
 def _add_comparison(
-    repository: str, found: Provenance, releases: tuple[str, str], objects: Mapping[str, GitObject]
+    repository: str,
+    found: Provenance,
+    releases: tuple[str, str],
+    refs: Sequence[Sequence[str]],
+    objects: Mapping[str, GitObject],
 ) -> Steps[Provenance]:
     """If git knows both releases, add their comparison, and put the changes between them first."""
-    base, head = (
-        next((objects[ref].id for ref in list_refs(release) if ref in objects), "")
-        for release in releases
-    )
+    base, head = (next((objects[ref].id for ref in names if ref in objects), "") for names in refs)
     if not base or not head or base == head:
         return found
     commits = yield from _ask_or_none(CompareCommits(repository, base, head))

@@ -38,7 +38,7 @@ def compose(
     kind = kind_of(bundle)
     sample = yield from kind.read_sample(bundle.group, bundle.total)
     bundle = yield from kind.look_up(bundle, None)
-    if linked and kind.has_code:
+    if linked and kind.points_at_code(bundle.total, sample):
         bundle = yield from _add_provenance(bundle, sample, settings)
     title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
     if title in taken:

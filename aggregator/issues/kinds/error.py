@@ -93,6 +93,10 @@ class ErrorIssue(IssueKind):
     def read_sample(self, group: str, total: Total) -> Steps[ErrorRecord | None]:
         return ask(ReadSample(total, group))
 
+    def points_at_code(self, total: Total, sample: ErrorRecord | None) -> bool:
+        del total, sample
+        return self.has_code
+
     def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
         del linked
         yield from ()  # it needs no request

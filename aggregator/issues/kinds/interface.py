@@ -57,7 +57,7 @@ class IssueKind(Protocol):
 
     has_own_counts: bool  # else it adds up those of other errors
     has_phases: bool  # it ends by itself, and its issue follows that
-    has_code: bool  # It fails in one line, so its issue names that line's changes and owners.
+    has_code: bool  # It is one error in the code, so a release can bring it and fix it.
     return_hint: str  # for a person who resolves it
 
     # Is it due?
@@ -77,6 +77,10 @@ class IssueKind(Protocol):
         ...
 
     def read_sample(self, group: str, total: Total) -> Steps[ErrorRecord | None]: ...
+
+    def points_at_code(self, total: Total, sample: ErrorRecord | None) -> bool:
+        """Whether its issue names the sample's failing line, with that line's changes and owners."""
+        ...
 
     def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
         """Add the facts that need a request. `linked` is ignored, because `compose` looks up the code."""

@@ -22,14 +22,15 @@ from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.text.paths import read_paths
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
+from aggregator.signature.cause import find_cause, is_external
 from aggregator.state import canonical, kinds
 from aggregator.state.outages import members_of
-from aggregator.steps import Slowly
+from aggregator.steps import Slowly, finish
 
 
 class OutageIssue(ErrorIssue):
     has_own_counts = False
-    has_code = False  # It has many callers instead of one line.
+    has_code = False
 
     # Is it due?
 
@@ -64,6 +65,10 @@ class OutageIssue(ErrorIssue):
             if sample := (yield from super().read_sample(group, each)):
                 return sample
         return None
+
+    def points_at_code(self, total: Total, sample: ErrorRecord | None) -> bool:
+        """The callers of a broken function all fail in the same line. No line is to blame for a broken database."""
+        return sample is not None and not is_external(finish(find_cause(sample)).text or total.title)
 
     def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
         del linked

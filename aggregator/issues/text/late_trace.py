@@ -77,7 +77,7 @@ def add_trace(filed: Filed, known: FiledIssue, listed: Issue, settings: FilingSe
         return
     sample = select_public(sample, everything=settings.variables)
     found = Provenance()
-    if find_kind(filed.shared, group).has_code:  # Only a new issue gets an owner.
+    if find_kind(filed.shared, group).points_at_code(total, sample):  # Only a new issue gets an owner.
         found = yield from find_provenance(
             filed.repository, sample, replace(settings, code_owners=False)
         )

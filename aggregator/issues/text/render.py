@@ -52,7 +52,7 @@ from aggregator.issues.text.footer import finish_body
 from aggregator.issues.text.footer import link_page as link_page
 from aggregator.issues.text.gap import NO_TRACE
 from aggregator.issues.text.provenance_text import describe_changes, link_line
-from aggregator.issues.text.release_text import NAME_CHARS, describe_release
+from aggregator.issues.text.release_text import NAME_CHARS, describe_release, restore_release
 from aggregator.records.languages import language_of
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
@@ -377,7 +377,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         settings.describe_cause(record) if record else "",
-        _origin(bundle, url),
+        _origin(bundle, record, url),
         describe_changes(bundle.provenance, url),
         describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
@@ -419,9 +419,9 @@ def _error(record: ErrorRecord, stack_trace: bool) -> str:
     return fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
 
 
-def _origin(bundle: Bundle, repository_url: str) -> str:
+def _origin(bundle: Bundle, record: ErrorRecord | None, repository_url: str) -> str:
     source = bundle.source or link_line(bundle.provenance, repository_url)
-    first = describe_release(bundle.first_release, repository_url)
+    first = describe_release(restore_release(bundle.first_release, record), repository_url)
     sentences = [
         source and f"Source: {source}.",
         first and f"First seen in release {first}.",

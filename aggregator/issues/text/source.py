@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from aggregator.counts.release_names import read_release, remove_ref_prefix
 from aggregator.github import Call
 from aggregator.upgrade.names import serve_old_names
 
@@ -26,20 +27,27 @@ class ReadTree(Call[Tree], frozen=True):
 
     repository: str
     release: str = ""  # if it is a commit or a tag, the files of that
+    service: str = ""  # A monorepo may name its tags after the service.
 
 
-def list_refs(release: str) -> list[str]:
-    """List the commit or the tags that a release may name. Branches are left out, because they move."""
-    package, _, version = release.rpartition("@")
-    if not _REF.fullmatch(version) or ".." in version:
-        return []
+def list_refs(release: str, service: str = "") -> list[str]:
+    """List the commit and the tags that a release may name, the most exact first.
+
+    Branches are left out, because they move.
+    """
+    name = read_release(release)
+    package, _, version = remove_ref_prefix(release).rpartition("@")
     if _COMMIT.fullmatch(version):
         return [version]
-    tags = [version, f"v{version}"] if version[0].isdigit() else [version]
+    refs = [name.commit] if _COMMIT.fullmatch(name.commit) else []
+    if name.is_commit or not _REF.fullmatch(version) or ".." in version:
+        return refs
     # A monorepo tags each package separately. Its tags without a package name may belong to another package.
-    if _PACKAGE.fullmatch(package) and ".." not in package:
-        tags.insert(0, release)
-    return [f"tags/{tag}" for tag in tags]
+    packages = [each for each in (service, package) if _PACKAGE.fullmatch(each) and ".." not in each]
+    for tag in (version, version.partition("+")[0]):
+        refs += [f"tags/{each}@{tag}" for each in packages]
+        refs += [f"tags/{tag}", f"tags/v{tag}"] if tag[0].isdigit() else [f"tags/{tag}"]
+    return list(dict.fromkeys(refs))
 
 
 def find_path(file: str, paths: Iterable[str]) -> str:

@@ -6,11 +6,14 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.counts.page import Page, PageKey, write_body
+from aggregator.counts.tally import counted_name
 from aggregator.issues.code.calls import ReadBlame
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.signature.cause import find_cause
 from aggregator.state import kinds
 from aggregator.state.rules import Rule
+from aggregator.steps import finish
 from node.api.errors.code import describe_code
 from node.api.words.code import code_facts
 from node.clock import SystemClock
@@ -74,7 +77,16 @@ class Shop(Filer):
         """An error occurs in this release, `ahead` seconds from now. Returns the outcomes of the next run."""
         self.clock.ahead = ahead
         now = self.clock.now()
-        tallies = [tally(number, 5, first=now, last=now, releases={release: 5}, related_key=str(number))]
+        tallies = [
+            tally(
+                number,
+                5,
+                first=now,
+                last=now,
+                releases={counted_name(release): 5},
+                related_key=str(number),
+            )
+        ]
         key = PageKey(ALICE, int(now // 900) * 900, number)
         self.known.ledger.put(Page(key, 1, write_body(tallies)), tallies)
         self.see(release)
@@ -146,6 +158,38 @@ async def test_tags_of_a_package_in_a_monorepo_go_before_tags_without_its_name(s
     assert f"/compare/{shop.old}...{shop.new})" in body
     assert "part of release" in list_changes(body)[0]
     assert not re.search(r"(?<![\w`])@acme", body)
+
+
+@pytest.mark.long
+async def test_a_release_links_to_its_commit_or_to_its_most_exact_tag(shop):
+    for tag in ("shop@1.0", "v3.1.0", "shop@4.0", "5.0+7"):  # `v1.0` is the old commit.
+        await shop.api("git/refs", ref=f"refs/tags/{tag}", sha=shop.new)
+    for tag in ("v4.0", "5.0"):
+        await shop.api("git/refs", ref=f"refs/tags/{tag}", sha=shop.old)
+    await shop.commit({"README": "The default branch has moved on.\n"})
+    releases = (
+        "1.0",
+        "3.1.0+41",
+        "4.0+41",
+        "5.0+7",
+        "3.1.0\n",
+        "refs/tags/v3.1.0",
+        f"5.0-3-g{shop.new[:9]}",
+    )
+    for number, release in enumerate(releases, 1):
+        assert f"/blob/{shop.new}/shop/cart.py#L2" in (await shop.crash(release, number=number))["body"]
+
+
+@pytest.mark.long
+async def test_a_name_that_the_counts_have_shortened_links_to_its_commit(shop):
+    await shop.deploy(f"checkout@1.0+{shop.old}", 2, -3600)
+    await shop.deploy(f"checkout@1.1+{shop.new}", 1, 0)
+    body = (await shop.world.issues())[-1]["body"]
+    link = f"[`{shop.new[:7]}`](https://github.com/{SHOP}/commit/{shop.new})"
+    assert re.search(rf"First seen in release checkout\S+1\.1\+{re.escape(link)}", body)
+    assert f"/blob/{shop.new}/shop/cart.py#L2" in body
+    assert f"/compare/{shop.old}...{shop.new})" in body
+    assert "~" not in body
 
 
 @pytest.mark.long
@@ -244,3 +288,34 @@ async def test_rule_and_setting_go_before_the_owner_and_hidden_stack_traces_do_n
     rule = Rule(assignees=("olaf",))
     await shop.state.decide(*kinds.RULE.change(rule.name, value=rule))
     assert logins(await shop.crash("1.1", number=3)) == ["olaf"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("kind", "message", "is_bug"),
+    [
+        ("KeyError", "'eur'", True),
+        ("OperationalError", "connection to db:5432 refused", False),
+        ("ConnectionRefusedError", "[Errno 111] Connection refused", False),
+        ("gaierror", "[Errno -2] Name or service not known", False),
+        ("OSError", "[Errno 28] No space left on device", False),
+    ],
+)
+async def test_the_outage_of_a_bug_with_many_callers_gets_its_line_and_owner(
+    shop, kind, message, is_bug
+):
+    await shop.commit({"CODEOWNERS": "/shop/ @alice\n"})
+    raised = [ExceptionInfo(kind, frames=FRAMES)]
+    shop.sample = ErrorRecord(message=message, exceptions=raised, release=shop.new, service="shop")
+    now, cause = shop.clock.now(), finish(find_cause(shop.sample)).hash
+    title = f"{kind}: {message} in cart.total"
+    tallies = [tally(number, 5, first=now, last=now, cause=cause, title=title) for number in range(6)]
+    shop.known.ledger.put(
+        Page(PageKey(ALICE, int(now // 900) * 900, 0), 1, write_body(tallies)), tallies
+    )
+    await shop.issues.bundle()
+    issue = (await shop.world.issues())[-1]
+    assert issue["title"].startswith("Outage: ")
+    link = f"/blob/{shop.new}/shop/cart.py#L2"
+    facts = [link in issue["body"], bool(list_changes(issue["body"])), logins(issue) == ["alice"]]
+    assert facts == [is_bug] * 3

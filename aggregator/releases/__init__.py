@@ -1,4 +1,5 @@
-"""The verdict on a release. Begin with `groups`, which sorts its errors. `returns` finds where a fixed error came back.
+"""The verdict on a release. Begin with `groups`, which sorts its errors by comparing it with its `baseline`.
 
-`counts/sightings.py` dates the releases, and `issues/life/release_order.py` puts them in order.
+`returns`, `rising` and `outages` each answer one question of `groups`. `counts/sightings.py` dates the releases, and
+`issues/life/release_order.py` puts them in order.
 """

@@ -1,38 +1,49 @@
-"""Sorts the errors of a release into four groups.
+"""Sorts the errors of a release into five groups, by comparing the release with its baseline.
 
 | group | meaning |
 |---|---|
-| new | its service first had it in this release, and never in an older release or without a release |
-| returned | it was fixed or resolved, and this is the first release in which it came back |
+| new | its service never had it in the baseline, in an earlier release, or without a release |
+| returned | it was fixed or resolved, and has come back since the baseline |
+| rising | it is known, but it surges in this release |
 | known | any other error of this release |
-| not seen | it was frequent in the previous release, and has not occurred in this release |
+| not seen | it was frequent in the baseline, and has not occurred in this release |
 
-Only new and returned errors count against a release. There may be 100,000 errors, so the common case is answered from
-their catalog entries, and only the rest reads the disk.
+The first three groups count against a release. There may be 100,000 errors, so the common case is answered from their
+catalog entries, and only the rest reads the disk.
 """
 
-from collections.abc import Collection, Sequence
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 
-from aggregator.counts.catalog import Entry, Sources, keep
-from aggregator.counts.facets import count_facets
+from aggregator.counts.catalog import Entry, Sources, chunks, keep
 from aggregator.counts.history import DAY, KEPT_DAYS
-from aggregator.counts.trend import HOUR, Part, Scope, parts_of
+from aggregator.counts.release_names import read_release
+from aggregator.counts.tally import OTHER
+from aggregator.counts.trend import HOUR
 from aggregator.issues.due.verdict import judge
+from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import Knowledge, Policy, has_only_extension_errors, signatures_of
-from aggregator.issues.life.release_order import Release, ReleaseOrder, find_introduction, order_releases
+from aggregator.issues.life.release_order import Release, ReleaseOrder, order_releases
+from aggregator.issues.life.releases import UNNAMED
+from aggregator.notify.alerts import LEAST
 from aggregator.reason import Reason
+from aggregator.releases.baseline import Baseline, choose_baseline
+from aggregator.releases.counting import Counted, ReleaseCounter, list_releases
+from aggregator.releases.outages import Blame, OutageInRelease, OutageJudge
+from aggregator.releases.returns import has_inherited_return
+from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.lookups import rules_of
-from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 
-FREQUENT = 5  # With this many occurrences in the previous release, an error's absence is worth noting.
+FREQUENT = 5  # With this many occurrences in the baseline, an error's absence is worth noting.
 SHORTEST_PERIOD = 300.0  # A rate is taken over at least this many seconds.
 
 # These are the reasons why an error does not count against a release.
 MUTED, OUTAGE, NO_ISSUE, EXTENSION = "muted", "outage", "no issue", "browser extension"
+UNCLEAR_OUTAGE = "unexplained outage"
+_EXCUSES = {Blame.RELEASE: "", Blame.NOBODY: OUTAGE, Blame.UNCLEAR: UNCLEAR_OUTAGE}
 
 
 class ErrorInRelease(NamedTuple):
@@ -41,11 +52,25 @@ class ErrorInRelease(NamedTuple):
     is_exact: bool = True  # Otherwise `occurrences` is an upper bound.
     ignored: str = ""  # This is the reason why it does not count against the release.
     previous: int = 0  # These are its occurrences in the previous release.
+    in_baseline: int = 0
+    at_least: bool = False  # A sender has dropped repeats, so `occurrences` is a lower bound.
+    with_outage: int = 0  # These are the occurrences of all errors of its outage, which are one bug.
+    began_in: str = ""  # A new or returned error began in this release, if that is another release.
+    surge: Surge | None = None
+
+    def is_below(self, least: int) -> bool:
+        return max(self.occurrences, self.with_outage) < least
 
 
 class Changes(NamedTuple):
     new: list[ErrorInRelease]
     returned: list[ErrorInRelease]
+    rising: Sequence[ErrorInRelease] = ()
+    unclear: Sequence[OutageInRelease] = ()  # These outages may or may not be the release's fault.
+
+    @property
+    def groups(self) -> set[str]:
+        return {each.group for each in (*self.new, *self.returned, *self.rising)}
 
 
 class OtherErrors(NamedTuple):
@@ -53,153 +78,265 @@ class OtherErrors(NamedTuple):
     not_seen: list[ErrorInRelease]
 
 
+class _Origin(NamedTuple):
+    """The releases in which one service had an error. `UNNAMED` stands for occurrences without a release."""
+
+    first: str
+    releases: frozenset[str]
+
+
 class ReleaseReview:
-    """One look at the errors of the last 30 days. An empty `environment` selects all environments."""
+    """One look at the errors of the last 30 days.
+
+    An empty `environment` selects all environments, and an empty `against` selects the default baseline.
+    """
 
     def __init__(
-        self, known: Knowledge, policy: Policy, entries: Sequence[Entry], environment: str
+        self,
+        known: Knowledge,
+        policy: Policy,
+        entries: Sequence[Entry],
+        environment: str,
+        now: float = 0.0,
+        against: str = "",
     ) -> None:
-        self._known, self._policy, self._environment = known, policy, environment
+        self._known, self._policy, self._now, self._against = known, policy, now, against
+        self._counter = ReleaseCounter(known, environment)
+        self._outage_judge = OutageJudge(known, self._counter)
+        self._baselines: dict[Release, Baseline] = {}
+        self._origins: dict[tuple[str, str], _Origin] = {}  # Only those that needed the disk are kept.
+        self._outages: dict[Release, dict[str, OutageInRelease]] = {}  # by canonical group
         self.entries = entries
         self.orders = order_releases(known.ledger)
 
+    def find_baseline(self, release: Release) -> Baseline:
+        if release not in self._baselines:
+            self._baselines[release] = choose_baseline(
+                release, self.orders[release.service], self._against
+            )
+        return self._baselines[release]
+
     def find_changes(self, releases: Collection[Release]) -> Slowly[dict[Release, Changes]]:
-        """The new and the returned errors of each release."""
-        changes = {release: Changes([], []) for release in releases}
-        judged = set[tuple[str, str]]()
-        for entry in (yield from self._select_entries(releases)):
-            yield
-            group = canonical(self._known.shared, entry.group)
-            for service in entry.sources.services:
-                if (group, service) in judged:
-                    continue
-                judged.add((group, service))
-                release = self._find_introduction(entry, group, service)
-                if release is None or release not in changes:
-                    continue
-                if found := (yield from self._describe(group, release, entry)):
-                    changes[release].new.append(found)
-        for group, release in self._list_returns():
-            yield
-            is_wanted = release in changes and all(each.group != group for each in changes[release].new)
-            if is_wanted and (found := (yield from self._describe(group, release))):
-                changes[release].returned.append(found)
+        """The errors of each release that may count against it."""
+        changes: dict[Release, Changes] = {}
+        for release, entries in (yield from self._sort_entries(releases)).items():
+            found = Changes((yield from self._find_new(release, entries)), [])
+            found = found._replace(returned=(yield from self._find_returned(release, found.groups)))
+            rising = yield from self._find_rising(release, entries, found.groups)
+            changes[release] = found._replace(
+                rising=rising, unclear=(yield from self._find_unclear(release))
+            )
         return changes
 
     def compare(self, release: Release, changes: Changes) -> Slowly[OtherErrors]:
-        """The other errors of a release, beside those of the previous release."""
-        previous = self.orders[release.service].find_previous(release)
-        entries = yield from self._select_entries([release, previous] if previous else [release])
-        groups = {canonical(self._known.shared, entry.group) for entry in entries}
+        """The other errors of a release, beside those of its baseline and of the previous release."""
+        order = self.orders[release.service]
+        previous, baseline = order.find_previous(release), order.find(self.find_baseline(release).name)
+        entries = yield from self._sort_entries([release, baseline] if baseline else [release])
+        groups = {
+            canonical(self._known.shared, entry.group) for each in entries.values() for entry in each
+        }
         others = OtherErrors([], [])
-        for group in groups.difference(each.group for each in (*changes.new, *changes.returned)):
-            parts = yield from self._read_parts(group, release.service)
-            found = self._count(group, parts, release)
-            earlier = self._count(group, parts, previous) if previous else ErrorInRelease(group, 0)
-            ignored = (yield from self._why_ignored(group, release.service)) or found.ignored
-            is_exact = found.is_exact and earlier.is_exact
-            found = found._replace(is_exact=is_exact, ignored=ignored, previous=earlier.occurrences)
+        for group in groups - changes.groups:
+            parts = yield from self._counter.read_parts(group, release.service)
+            own, in_previous, in_baseline = (
+                self._counter.count(parts, each.key if each else "")
+                for each in (release, previous, baseline)
+            )
+            found = (yield from self._describe(group, release, own))._replace(
+                is_exact=own.is_exact and in_previous.is_exact and in_baseline.is_exact,
+                previous=in_previous.total,
+                in_baseline=in_baseline.total,
+            )
             if found.occurrences:
                 others.known.append(found)
-            elif found.previous >= FREQUENT:
+            elif found.in_baseline >= FREQUENT:
                 others.not_seen.append(found)
         return others
 
-    def _select_entries(self, releases: Collection[Release]) -> Slowly[list[Entry]]:
-        """The entries that may have occurred in one of these releases."""
-        wanted = set(releases)
-        services = {each.service for each in wanted}
+    def find_namesakes(self, release: Release, titles: Mapping[str, str]) -> Slowly[dict[str, str]]:
+        """For each new group in `titles`, a known group of the same title. A renamed caller causes such a pair."""
+        wanted, by_title = {title.casefold() for title in titles.values()}, dict[str, str]()
+        baseline = self.find_baseline(release)
+        for entry in (
+            yield from keep(self.entries, lambda entry: entry.text.partition("\n")[0] in wanted)
+        ):
+            group = canonical(self._known.shared, entry.group)
+            if group in titles or release.service not in entry.sources.services:
+                continue
+            if _is_known((yield from self._find_origin(entry, group, release)), baseline):
+                by_title.setdefault(entry.text.partition("\n")[0], group)
+        return {group: by_title.get(title.casefold(), "") for group, title in titles.items()}
+
+    # The three groups that count
+
+    def _find_new(self, release: Release, entries: Sequence[Entry]) -> Slowly[list[ErrorInRelease]]:
+        baseline, judged, found = self.find_baseline(release), set[str](), list[ErrorInRelease]()
+        for entry in entries:
+            yield
+            group = canonical(self._known.shared, entry.group)
+            if group in judged:
+                continue
+            judged.add(group)
+            origin = yield from self._find_origin(entry, group, release)
+            if not _is_known(origin, baseline) and (
+                error := (yield from self._count(group, release, entry))
+            ):
+                found.append(error._replace(began_in=self._name_other(origin.first, release)))
+        return found
+
+    def _find_returned(self, release: Release, taken: Collection[str]) -> Slowly[list[ErrorInRelease]]:
+        shared, order = self._known.shared, self.orders[release.service]
+        came_back: dict[str, list[str]] = {}  # These are the releases of each group's returns.
+        for name, returns in shared.items(kinds.RETURNS):
+            for each in returns:
+                if each.service == release.service:
+                    came_back.setdefault(canonical(shared, name), []).append(each.release)
+        baseline, found = self.find_baseline(release), list[ErrorInRelease]()
+        for group in came_back.keys() - taken:
+            yield
+            is_first = release in map(order.find, came_back[group])
+            if not is_first and not has_inherited_return(group, release, baseline, order, self._known):
+                continue
+            if error := (yield from self._count(group, release)):
+                began_in = "" if is_first else self._name_other(came_back[group][-1], release)
+                found.append(error._replace(began_in=began_in))
+        return found
+
+    def _find_rising(
+        self, release: Release, entries: Sequence[Entry], taken: Collection[str]
+    ) -> Slowly[list[ErrorInRelease]]:
+        if release.last < self._now - DAY:
+            return []
+        totals, found = Counter[str](), list[ErrorInRelease]()
+        for entry in (yield from keep(entries, lambda entry: entry.last >= self._now - DAY)):
+            yield
+            totals[canonical(self._known.shared, entry.group)] += entry.total
+        for group, total in totals.items():
+            yield
+            if total < LEAST or group in taken or not self._has_busy_window(group):
+                continue
+            parts = yield from self._counter.read_parts(group, release.service)
+            own, baseline = self._counter.count(parts, release.key), self.find_baseline(release)
+            if surge := find_surge(own.selected, parts, baseline, self._counter.environment, self._now):
+                error = yield from self._describe(group, release, own)
+                if error.ignored in ("", UNCLEAR_OUTAGE):
+                    found.append(error._replace(surge=surge))
+        return found
+
+    def _has_busy_window(self, group: str) -> bool:
+        """Whether all releases together have reached the size of a surge. It needs no disk."""
+        windows = self._known.ledger.by_window(signatures_of(group, self._known))
+        return max(windows.values(), default=0) >= LEAST
+
+    def _find_unclear(self, release: Release) -> Slowly[list[OutageInRelease]]:
+        """An outage is accepted if it is muted, or if all of its errors are."""
+        unclear: dict[str, OutageInRelease] = {}
+        for group, outage in (yield from self._find_outages(release)).items():
+            is_open = outage.blame is Blame.UNCLEAR and outage.name not in unclear
+            if is_open and (yield from self._why_ignored(group, release)) == UNCLEAR_OUTAGE:
+                unclear[outage.name] = outage
+        return list(unclear.values())
+
+    # One error
+
+    def _sort_entries(self, releases: Collection[Release]) -> Slowly[dict[Release, list[Entry]]]:
+        """For each release, the entries that may have occurred in it."""
+        found = {release: list[Entry]() for release in releases}
 
         @cache  # Most entries share their sources.
-        def is_wanted(sources: Sources) -> bool:
-            orders = [self.orders[each] for each in sources.services & services]
-            if sources.releases is None:
-                return bool(orders)
-            return any(order.find(name) in wanted for order in orders for name in sources.releases)
+        def list_matching(sources: Sources) -> list[Release]:
+            keys = {read_release(name).key for name in sources.releases or ()}
+            in_service = [each for each in found if each.service in sources.services]
+            return [each for each in in_service if sources.releases is None or each.key in keys]
 
-        return keep(self.entries, lambda entry: is_wanted(entry.sources))
+        for chunk in chunks(self.entries):
+            yield
+            for entry in chunk:
+                for release in list_matching(entry.sources):
+                    found[release].append(entry)
+        return found
 
     def _is_whole(self, entry: Entry, group: str) -> bool:
         """Whether the entry describes all of its canonical group, and that group has only one service."""
         is_alone = entry.signature == group and len(joined(self._known.shared, group)) == 1
         return is_alone and len(entry.sources.services) == 1
 
-    def _find_introduction(self, entry: Entry, group: str, service: str) -> Release | None:
-        order = self.orders.get(service)
-        if order is None:
-            return None
+    def _find_origin(self, entry: Entry, group: str, release: Release) -> Slowly[_Origin]:
         # If the first time is older than the summary, it may come from another service.
         summary = self._known.ledger.summaries.get(entry.signature)
         is_plain = self._is_whole(entry, group) and summary and summary.first == entry.first
         if is_plain and entry.sources.releases is not None:
-            return order.find_introducing(entry.first_release, entry.sources.releases)
-        return find_introduction(group, service, order, self._known)
+            return _Origin(entry.first_release, entry.sources.releases)
+        if (key := (group, release.service)) not in self._origins:
+            first = find_first_seen(group, self._known, release.service.__eq__)
+            parts = yield from self._counter.read_parts(group, release.service)
+            self._origins[key] = _Origin(
+                first.release if first else UNNAMED, frozenset(list_releases(parts))
+            )
+        return self._origins[key]
 
-    def _list_returns(self) -> set[tuple[str, Release]]:
-        shared, found = self._known.shared, set[tuple[str, Release]]()
-        for group, returns in shared.items(kinds.RETURNS):
-            for each in returns:
-                if (order := self.orders.get(each.service)) and (release := order.find(each.release)):
-                    found.add((canonical(shared, group), release))
-        return found
+    def _name_other(self, name: str, release: Release) -> str:
+        other = self.orders[release.service].find(name)
+        return other.name if other and other != release else ""
 
-    def _describe(
+    def _count(
         self, group: str, release: Release, entry: Entry | None = None
     ) -> Slowly[ErrorInRelease | None]:
         """None if the error has no occurrence in this release and the selected environment."""
-        selects_all = not self._environment and not rules_of(self._known.shared).may_exclude
-        if (
-            entry
-            and selects_all
-            and self._is_whole(entry, group)
-            and len(entry.sources.releases or ()) == 1
-        ):
-            found = ErrorInRelease(group, entry.total)
-        else:
-            found = self._count(group, (yield from self._read_parts(group, release.service)), release)
-        if not found.occurrences:
-            return None
-        return found._replace(
-            ignored=(yield from self._why_ignored(group, release.service)) or found.ignored
-        )
+        if entry and self._counter.selects_all and self._is_whole(entry, group):
+            summary = self._known.ledger.summaries.get(entry.signature)
+            if len(entry.sources.releases or ()) == 1 and summary and not summary.undercounted:
+                found = yield from self._describe(group, release, Counted([], is_exact=True))
+                return found._replace(occurrences=entry.total)
+        parts = yield from self._counter.read_parts(group, release.service)
+        counted = self._counter.count(parts, release.key)
+        return (yield from self._describe(group, release, counted)) if counted.total else None
 
-    def _read_parts(self, group: str, service: str) -> Slowly[list[Part]]:
-        parts: list[Part] = []
-        for signature in signatures_of(group, self._known):
-            yield
-            parts += parts_of(signature, self._known.ledger, self._known.history)
-        return [part for part in parts if part.service == service]
-
-    def _count(self, group: str, parts: Sequence[Part], release: Release) -> ErrorInRelease:
-        """Occurrences that a rule excludes count only if their environment is selected."""
-        selected, is_exact = Scope(0.0, release=release.key, environment=self._environment).select(parts)
-        whole, rules = sum(count for _, count in selected), rules_of(self._known.shared)
-        if self._environment or not rules.may_exclude:
-            return ErrorInRelease(group, whole, is_exact)
-        counted = 0
-        for part, count in selected:
-            facets = count_facets(part.counted, part.service)
-            left = sum(number for facet, number in facets.items() if not rules.excludes(facet))
-            counted += min(count, left)
-            is_exact &= not left or part.counted.count in (count, left)
+    def _describe(self, group: str, release: Release, counted: Counted) -> Slowly[ErrorInRelease]:
+        ignored = yield from self._why_ignored(group, release)
+        outage = (yield from self._find_outages(release)).get(group)
         return ErrorInRelease(
-            group, counted or whole, is_exact, NO_ISSUE if whole and not counted else ""
+            group=group,
+            occurrences=counted.total,
+            is_exact=counted.is_exact,
+            ignored=ignored or (NO_ISSUE if counted.is_excluded else ""),
+            at_least=counted.at_least,
+            with_outage=outage.occurrences if outage else 0,
         )
 
-    def _why_ignored(self, group: str, service: str) -> Slowly[str]:
-        known, shared = self._known, self._known.shared
-        if (
-            shared.read(kinds.SUPPRESS, group, self._policy.repository_of(service))
-            == Reason.NOT_PLANNED.name
-        ):
-            return MUTED
-        if shared.read(kinds.MUTE, group):  # Its condition may have ended the mute.
-            verdicts = yield from judge(group, known, self._policy)
-            if any(each.state == "muted" for each in verdicts):
+    def _find_outages(self, release: Release) -> Slowly[dict[str, OutageInRelease]]:
+        if release not in self._outages:
+            outages = yield from self._outage_judge.judge(release, self.find_baseline(release))
+            self._outages[release] = {group: each for each in outages for group in each.groups}
+        return self._outages[release]
+
+    def _why_ignored(self, group: str, release: Release) -> Slowly[str]:
+        outage = (yield from self._find_outages(release)).get(group)
+        for name in (group, outage.name) if outage else (group,):
+            if (yield from self._is_muted(name, release.service)):
                 return MUTED
-        if outage_of(shared, group):
-            return OUTAGE
-        return EXTENSION if has_only_extension_errors(signatures_of(group, known), known) else ""
+        if outage and (excuse := _EXCUSES[outage.blame]):
+            return excuse
+        is_extension = has_only_extension_errors(signatures_of(group, self._known), self._known)
+        return EXTENSION if is_extension else ""
+
+    def _is_muted(self, group: str, service: str) -> Slowly[bool]:
+        shared, repository = self._known.shared, self._policy.repository_of(service)
+        if shared.read(kinds.SUPPRESS, group, repository) == Reason.NOT_PLANNED.name:
+            return True
+        if not shared.read(kinds.MUTE, group):
+            return False
+        verdicts = yield from judge(
+            group, self._known, self._policy
+        )  # Its condition may have ended the mute.
+        return any(each.state == "muted" for each in verdicts)
+
+
+def _is_known(origin: _Origin, baseline: Baseline) -> bool:
+    return baseline.makes_known(origin.first) or any(
+        baseline.makes_known(name) for name in origin.releases if name != OTHER
+    )
 
 
 def measure_hours(release: Release, order: ReleaseOrder, now: float) -> float:

@@ -15,6 +15,7 @@ from aggregator.issues.life.releases import Span, find_spans
 from aggregator.issues.life.versions import find_lower_releases
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
+from aggregator.releases.baseline import Baseline
 from aggregator.state import SharedState, joined, kinds
 from aggregator.state.returns import KEPT_RETURNS, ReleaseReturn
 
@@ -35,6 +36,35 @@ class _Fix(NamedTuple):
 def _list_returns(shared: SharedState, group: str) -> list[ReleaseReturn]:
     """The recorded returns of a canonical group and of those that are merged with it."""
     return [each for name in joined(shared, group) for each in shared.read(kinds.RETURNS, name) or ()]
+
+
+def has_inherited_return(
+    group: str, release: Release, baseline: Baseline, order: ReleaseOrder, known: Knowledge
+) -> bool:
+    """Whether a release that should have the fix has an error that came back in another release.
+
+    The error is known instead if it has occurred since the fix in the baseline, before it, or without a release.
+    """
+    returns = [
+        each
+        for each in _list_returns(known.shared, group)
+        if each.service == release.service and each.after / 1000 < release.first
+    ]
+    latest = max(returns, key=lambda each: each.after, default=None)
+    if latest is None or baseline.makes_known(latest.release):
+        return False
+    at, signatures = latest.after / 1000, signatures_of(group, known)
+    spans = list(find_spans(signatures, known.ledger, known.history, release.service.__eq__, [at]))
+    if any(order.find(name) == release for _, name in find_lower_releases(spans, at, ())):
+        return False
+    # A span that began before the fix and has several releases does not tell which of them failed afterwards.
+    since_fix = [
+        name
+        for span in spans
+        if span.counts.first > at or (span.counts.last > at and len(span.releases) == 1)
+        for name in span.releases
+    ]
+    return not any(map(baseline.makes_known, since_fix))
 
 
 def add_returns(

@@ -1,8 +1,13 @@
 """A node on real tables whose programs fail in named releases, with its queries and commands."""
 
+import hashlib
+
 from aggregator.counts.tally import Seen
+from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.state import Fact, FactKey, IssueState, kinds
 from aggregator.state.closing import Closing
+from aggregator.state.cover import CauseName
+from aggregator.state.outages import PREFIX
 from node.api.commands import Commands
 from node.api.queries import Queries
 from node.api.schemas.decisions import DecisionRequest
@@ -25,7 +30,7 @@ class Deploys:
         self.queries, self.commands = Queries(self.view.services), Commands(self.view.services, examine)
         return self
 
-    async def fail(self, release, *errors, count=1, service="shop", **more):
+    async def fail(self, release, *errors, count=1, service="shop", title="", **more):
         """The errors occur a second after the last ones, on this machine, so they may share its tallies."""
         self.clock.time += 1
         now = self.clock.time
@@ -33,7 +38,7 @@ class Deploys:
             Seen(
                 name(each),
                 name(each),
-                f"Bug {each}",
+                title or f"Bug {each}",
                 "",
                 count,
                 now,
@@ -46,6 +51,23 @@ class Deploys:
             for each in errors
         ]
         await self.node.counts.count(seen, {}, [])
+
+    async def fail_together(self, release, cause, errors=range(10, 16), **more):
+        """Enough errors for an outage have this cause. No samples exist here, so the cause gets its name directly."""
+        digest = hashlib.sha256(cause.encode()).hexdigest()[:16]
+        await self.fail(release, *errors, cause=digest, **more)
+        named = CauseName(cause, int(self.clock.time))
+        await self.node.state.decide(*kinds.CAUSE.change(PREFIX + digest, value=named))
+        await self.queries.releases(ReleaseFilter())  # A real node looks for outages every few seconds.
+        return PREFIX + digest
+
+    async def overflow(self):
+        """The node has had no room for an error."""
+        self.clock.time += 1
+        now = self.clock.time
+        await self.node.counts.count(
+            [Seen(OVERFLOW_NAME, OVERFLOW_NAME, "Overflow", "", 1, now, now, 1)], {}, []
+        )
 
     async def wait(self, seconds):
         self.clock.time += seconds
@@ -76,7 +98,10 @@ class Deploys:
     async def groups(self, release, **wanted):
         """The numbers of the errors in each group that has any."""
         [found] = (await self.judge(release, **wanted)).services
-        groups = {each: getattr(found, each).errors for each in ("new", "returned", "known", "not_seen")}
+        groups = {
+            each: getattr(found, each).errors
+            for each in ("new", "returned", "rising", "known", "not_seen")
+        }
         return {each: sorted(map(number_of, errors)) for each, errors in groups.items() if errors}
 
     async def listed(self, **wanted):

@@ -9,9 +9,14 @@ from functools import cmp_to_key
 from typing import NamedTuple
 
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.release_names import read_release, trim_release
+from aggregator.counts.release_names import (
+    is_same_release,
+    read_release,
+    remove_ref_prefix,
+    trim_release,
+)
 from aggregator.counts.sightings import Sighting
-from aggregator.counts.tally import OTHER, ServiceFilter
+from aggregator.counts.tally import OTHER, ServiceFilter, counted_name
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import Knowledge, services_of, signatures_of
 from aggregator.issues.life.releases import UNNAMED, find_spans
@@ -38,11 +43,32 @@ class ReleaseOrder:
             )
             by_key[key] = known._replace(last=max(known.last, each.first, each.last))
         self.releases = _sort_versions(list(by_key.values()))
+        self._service = self.releases[0].service if self.releases else ""
         self._places = {release.key: place for place, release in enumerate(self.releases)}
 
     def find(self, name: str) -> Release | None:
         place = self._places.get(read_release(name).key)
         return None if place is None else self.releases[place]
+
+    def select(self, name: str) -> list[Release]:
+        """The releases that a person's name for a release selects. A bare version selects its newest build."""
+        # The counts shorten a long name, and where they cut it depends on whether it begins with its package.
+        name = remove_ref_prefix(name)
+        wanted, version = read_release(name), name.rpartition("@")[2]
+        names = [counted_name(name), counted_name(version), counted_name(f"{self._service}@{version}")]
+        candidates = [
+            each
+            for each in self.releases
+            if not wanted.package or read_release(each.name).package in ("", wanted.package)
+        ]
+        found = [each for each in candidates if any(is_same_release(one, each.name) for one in names)]
+        builds = [each for each in candidates if read_release(each.name).bare_version == wanted.version]
+        return found or builds[-1:]
+
+    def with_release(self, name: str, now: float) -> "ReleaseOrder":
+        """The order after a release that has had no error has its first one."""
+        sightings = [Sighting(each.service, each.name, each.first, each.last) for each in self.releases]
+        return ReleaseOrder([*sightings, Sighting(self._service, name, now, now)])
 
     def find_previous(self, release: Release) -> Release | None:
         place = self._places[release.key]

@@ -3,21 +3,34 @@
 import heapq
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from aggregator.counts.history import DAY, KEPT_DAYS
-from aggregator.counts.release_names import find_named_service, selects_release, shorten_release
+from aggregator.counts.release_names import (
+    find_named_service,
+    read_release,
+    shorten_release,
+    trim_release,
+)
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import known_outline
-from aggregator.issues.life.release_order import Release
+from aggregator.issues.life.release_order import Release, ReleaseOrder
+from aggregator.releases.baseline import choose_baseline
 from aggregator.releases.groups import Changes, ErrorInRelease, ReleaseReview, measure_hours
+from aggregator.state import kinds
+from aggregator.state.outages import lasting_outages
 from aggregator.steps import Slowly
-from aggregator.text import rfc3339
+from aggregator.text import join_with_and, rfc3339
 from node.api.errors.queries import ErrorQueries
 from node.api.refusals import BadRequestError
+from node.api.releases.doubts import doubt_overflow, doubt_spelling, list_doubts
 from node.api.releases.readiness import why_not_ready
 from node.api.releases.returns import record_returns
 from node.api.releases.warnings import (
     YOUNG,
+    warn_about_baseline,
     warn_about_filter,
     warn_about_fleet,
     warn_about_release,
@@ -39,51 +52,105 @@ ROWS = 200  # A group lists this many errors, and counts the rest.
 TOO_RARE = "below the minimum count"
 
 
+class _Hours(NamedTuple):
+    """The running times from which rates are computed."""
+
+    release: float
+    previous: float
+    baseline: float
+
+
 class ReleaseQueries(ErrorQueries):
     async def releases(self, wanted: ReleaseFilter) -> ReleaseList:
-        review = await self._begin_review(wanted)
+        review = await self._begin_review(wanted.environment)
         warnings = self._list_warnings(review, wanted, {})
         if reason := why_not_ready(self._services):
             warnings.insert(0, f"The list may be wrong, because {reason}.")
+        warnings += doubt_overflow(self._known.ledger, None, self._clock.now())
         recent = self._list_recent(review, wanted.service, wanted.limit)
         changes = await run_in_slices(review.find_changes(recent))
-        rows = [_summarize(each, changes[each], wanted.min_count) for each in recent]
+        rows = [self._summarize(review, each, changes[each], wanted.min_count) for each in recent]
         return ReleaseList(rows, warnings if rows else [])
 
     async def release(self, name: str, wanted: ReleaseFilter) -> ReleaseVerdict:
         """Raises `BadRequestError`."""
-        if not (name := name.strip()):
+        if not (name := trim_release(name)):
             raise BadRequestError(
                 "the name of the release is empty: `aggregator releases` lists the names"
             )
         if reason := why_not_ready(self._services):
-            return ReleaseVerdict(release=name, passed=None, reason=reason)
-        review = await self._begin_review(wanted)
-        releases = _select_releases(review, counted_name(name), counted_name(wanted.service))
+            return ReleaseVerdict(release=name, passed=None, reason=reason, against=wanted.against)
+        review = await self._begin_review(wanted.environment, trim_release(wanted.against))
+        service = counted_name(wanted.service) or find_named_service(name, review.orders)
+        # Several services may have a release of this name, as in a monorepo.
+        orders = [order for key, order in review.orders.items() if service in ("", key)]
+        releases = [release for order in orders for release in order.select(name)]
+        if wanted.against and len(services := {each.service for each in releases}) > 1:
+            raise BadRequestError(
+                f"a baseline belongs to one service, but {join_with_and(sorted(services))} each have "
+                "this release: choose one with --service"
+            )
         changes = await run_in_slices(review.find_changes(releases))
         found = [
             await run_in_slices(self._describe(review, each, changes[each], wanted)) for each in releases
         ]
-        recent = (
-            [] if found else self._list_recent(review, wanted.service) or self._list_recent(review, "")
-        )
-        latest = heapq.nlargest(NAMED, recent, key=lambda each: each.first)
+        doubts = self._list_doubts(review, name, found, wanted)
+        has_failed = any(each.has_failed for each in found)
+        baselines = {each.summary.baseline for each in found} or {
+            self._guess_baseline(orders, name, wanted)
+        }
         return ReleaseVerdict(
             release=name,
-            passed=not any(each.has_failed for each in found),
+            passed=None if doubts and not has_failed else not has_failed,
+            reason="" if has_failed else " ".join(doubts),
             services=found,
-            known_releases=[_name_with_service(each) for each in latest],
+            known_releases=[] if found else self._name_latest(review, wanted.service),
             warnings=self._list_warnings(review, wanted, changes),
+            against=wanted.against,
+            baseline=baselines.pop() if len(baselines) == 1 else "",
+            doubts=doubts,
         )
 
-    async def _begin_review(self, wanted: ReleaseFilter) -> ReleaseReview:
+    async def _begin_review(self, environment: str, against: str = "") -> ReleaseReview:
         """Bring everything up to the present counts."""
         await self._catch_up()
         if not why_not_ready(self._services):
             await self._issues.outages.cover_new_errors()
+            for outage in lasting_outages(self._known.shared):
+                if not self._known.shared.read(kinds.CAUSE, outage):
+                    await self._issues.outages.name_cause(outage)
             await record_returns(self._services)
-        entries, environment = await self._search.list_entries(), counted_name(wanted.environment)
-        return ReleaseReview(self._known, self._errors.policy, entries, environment)
+        entries, policy = await self._search.list_entries(), self._errors.policy
+        return ReleaseReview(
+            self._known, policy, entries, counted_name(environment), self._clock.now(), against
+        )
+
+    def _list_doubts(
+        self, review: ReleaseReview, name: str, found: Sequence[ServiceRelease], wanted: ReleaseFilter
+    ) -> list[str]:
+        doubts = [doubt for each in found for doubt in each.summary.doubts]
+        service = counted_name(wanted.service)
+        if not found:
+            doubts += doubt_overflow(self._known.ledger, None, self._clock.now())
+            service = service or read_release(name).package
+        elif len(found) == 1:
+            service = found[0].summary.service
+        doubts += doubt_spelling(review.entries, service, counted_name(wanted.environment))
+        return list(dict.fromkeys(doubts))
+
+    def _guess_baseline(self, orders: Sequence[ReleaseOrder], name: str, wanted: ReleaseFilter) -> str:
+        """The baseline that a release without errors gets with its first error."""
+        if wanted.against or len(orders) != 1:
+            return trim_release(wanted.against)
+        order = orders[0].with_release(name := counted_name(name), self._clock.now())
+        return choose_baseline(release, order).name if (release := order.find(name)) else ""
+
+    def _name_latest(self, review: ReleaseReview, service: str) -> list[str]:
+        recent = self._list_recent(review, service) or self._list_recent(review, "")
+        return [
+            _name_with_service(each)
+            for each in heapq.nlargest(NAMED, recent, key=lambda each: each.first)
+        ]
 
     def _list_warnings(
         self, review: ReleaseReview, wanted: ReleaseFilter, changes: Mapping[Release, Changes]
@@ -94,8 +161,9 @@ class ReleaseQueries(ErrorQueries):
         )
         warnings += warn_about_filter(review.entries, services, counted_name(wanted.environment))
         for release, found in changes.items():
-            order = review.orders[release.service]
-            warnings += warn_about_release(release, found, order, now)
+            order, baseline = review.orders[release.service], review.find_baseline(release)
+            warnings += warn_about_baseline(trim_release(wanted.against), release, baseline)
+            warnings += warn_about_release(release, found, order, now, baseline.name)
             if found.new and YOUNG not in warnings:
                 warnings += warn_about_service(order, review.entries, now)
         return list(dict.fromkeys(warnings))
@@ -108,27 +176,56 @@ class ReleaseQueries(ErrorQueries):
                 found += [each for each in reversed(order.releases) if each.last >= start][:most]
         return found
 
+    def _summarize(
+        self, review: ReleaseReview, release: Release, changes: Changes, least: int
+    ) -> ReleaseRow:
+        new, returned, rising = (
+            sum(not each.ignored for each in _ignore_rare(errors, least))
+            for errors in (changes.new, changes.returned, changes.rising)
+        )
+        return ReleaseRow(
+            service=release.service,
+            name=release.name,
+            first_seen=rfc3339(release.first),
+            last_seen=rfc3339(release.last),
+            new=new,
+            returned=returned,
+            rising=rising,
+            baseline=review.find_baseline(release).name,
+            doubts=list_doubts(changes, least),
+        )
+
     def _describe(
         self, review: ReleaseReview, release: Release, changes: Changes, wanted: ReleaseFilter
     ) -> Slowly[ServiceRelease]:
-        order, now = review.orders[release.service], self._clock.now()
-        previous = order.find_previous(release)
-        hours = measure_hours(release, order, now), measure_hours(previous or release, order, now)
+        order, now, least = review.orders[release.service], self._clock.now(), wanted.min_count
+        previous, baseline = order.find_previous(release), order.find(review.find_baseline(release).name)
+        hours = _Hours(
+            *(measure_hours(each or release, order, now) for each in (release, previous, baseline))
+        )
         known, not_seen = ([], []) if wanted.brief else (yield from review.compare(release, changes))
         describe = partial(self._describe_group, release.service, hours)
+        new = yield from describe(_ignore_rare(changes.new, least))
+        if titles := {each.name: each.title for each in new.errors if not each.ignored}:
+            namesakes = yield from review.find_namesakes(release, titles)
+            new.errors[:] = [
+                replace(each, same_title=namesakes.get(each.name, "")) for each in new.errors
+            ]
+        summary = self._summarize(review, release, changes, least)
+        summary.doubts.extend(doubt_overflow(self._known.ledger, release.first, now))
         return ServiceRelease(
-            summary=_summarize(release, changes, wanted.min_count),
+            summary=summary,
             previous=previous.name if previous else "",
-            new=(yield from describe(_ignore_rare(changes.new, wanted.min_count))),
-            returned=(yield from describe(_ignore_rare(changes.returned, wanted.min_count))),
+            new=new,
+            returned=(yield from describe(_ignore_rare(changes.returned, least))),
+            rising=(yield from describe(_ignore_rare(changes.rising, least))),
             known=(yield from describe(known)),
             not_seen=(yield from describe(not_seen)),
         )
 
     def _describe_group(
-        self, service: str, hours: tuple[float, float], errors: Sequence[ErrorInRelease]
+        self, service: str, hours: _Hours, errors: Sequence[ErrorInRelease]
     ) -> Slowly[ErrorGroup]:
-        """`hours` are the running times of the release and of the previous release."""
         rows: list[ReleaseError] = []
         repository = self._errors.policy.repository_of(service)
         for each in heapq.nsmallest(ROWS, errors, key=_rank):
@@ -138,27 +235,21 @@ class ReleaseQueries(ErrorQueries):
                     name=each.group,
                     title=outline.title if outline else "",
                     count=each.occurrences,
-                    rate=round(each.occurrences / hours[0], 3),
+                    rate=round(each.occurrences / hours.release, 3),
                     previous_count=each.previous,
-                    previous_rate=round(each.previous / hours[1], 3),
+                    previous_rate=round(each.previous / hours.previous, 3),
                     exact=each.is_exact,
                     ignored=each.ignored,
                     issue=next(iter(self._errors.issues_of(each.group, [repository])), None),
+                    baseline_count=each.in_baseline,
+                    baseline_rate=round(each.in_baseline / hours.baseline, 3),
+                    at_least=each.at_least,
+                    began_in=each.began_in,
+                    peak=each.surge.peak if each.surge else 0,
+                    usual_peak=each.surge.usual if each.surge else 0,
                 )
             )
         return ErrorGroup(rows, len(errors))
-
-
-def _select_releases(review: ReleaseReview, name: str, service: str) -> list[Release]:
-    """Several services may have a release of this name, as in a monorepo."""
-    named_service = "" if service else find_named_service(name, review.orders)
-    return [
-        release
-        for order in review.orders.values()
-        for release in order.releases
-        if service in ("", release.service)
-        and selects_release(name, named_service, release.name, release.service)
-    ]
 
 
 def _name_with_service(release: Release) -> str:
@@ -169,22 +260,10 @@ def _name_with_service(release: Release) -> str:
 
 def _ignore_rare(errors: Iterable[ErrorInRelease], least: int) -> list[ErrorInRelease]:
     return [
-        each._replace(ignored=each.ignored or TOO_RARE) if each.occurrences < least else each
+        each._replace(ignored=each.ignored or TOO_RARE) if each.is_below(least) else each
         for each in errors
     ]
 
 
 def _rank(error: ErrorInRelease) -> tuple[bool, int, int, str]:
-    return bool(error.ignored), -error.occurrences, -error.previous, error.group
-
-
-def _summarize(release: Release, changes: Changes, least: int) -> ReleaseRow:
-    new, returned = (sum(not each.ignored for each in _ignore_rare(errors, least)) for errors in changes)
-    return ReleaseRow(
-        service=release.service,
-        name=release.name,
-        first_seen=rfc3339(release.first),
-        last_seen=rfc3339(release.last),
-        new=new,
-        returned=returned,
-    )
+    return bool(error.ignored), -error.occurrences, -error.in_baseline, error.group

@@ -4,7 +4,9 @@ from collections.abc import Collection, Iterator, Sequence
 
 from aggregator.counts.catalog import Entry, Sources
 from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.release_names import is_same_release
 from aggregator.issues.life.release_order import Release, ReleaseOrder
+from aggregator.releases.baseline import Baseline
 from aggregator.releases.groups import OUTAGE, Changes
 from node.api.services import Services
 from node.api.words.releases import name_version
@@ -15,8 +17,8 @@ NAMED = 10  # A warning about an unknown name lists this many known names.
 YOUNG = "The fleet has less than seven days of counts, so an old bug may look new."
 ALONE = "No other full node is reachable, so the errors that they received last may be missing."
 IN_OUTAGE = (
-    "New errors of this release belong to an outage, so they do not count. "
-    "Look at them, because a bug in a function with many callers also forms an outage."
+    "New errors of this release belong to an outage that an older release or another service also has, "
+    "so they do not count."
 )
 
 
@@ -48,14 +50,27 @@ def warn_about_filter(
 
 
 def warn_about_release(
-    release: Release, changes: Changes, order: ReleaseOrder, now: float
+    release: Release, changes: Changes, order: ReleaseOrder, now: float, baseline: str = ""
 ) -> Iterator[str]:
-    previous, start = order.find_previous(release), now - KEPT_DAYS * DAY
-    if expired := next((each for each in (release, previous) if each and each.last < start), None):
+    compared, start = (release, order.find(baseline)), now - KEPT_DAYS * DAY
+    if expired := next((each for each in compared if each and each.last < start), None):
         name = name_version(expired.name, expired.service)
         yield f"The counts of release {name} have expired, because its last error is more than {KEPT_DAYS} days old."
     if any(each.ignored == OUTAGE for each in changes.new):
         yield IN_OUTAGE
+
+
+def warn_about_baseline(against: str, release: Release, baseline: Baseline) -> Iterator[str]:
+    if not against or baseline.is_named:
+        return
+    name = name_version(against, release.service)
+    if is_same_release(against, release.name):
+        yield f"Release {name} cannot be its own baseline, so the check uses the default baseline."
+    else:
+        yield (
+            f"The fleet has seen no error from the baseline {name}, and its name does not tell its place "
+            "among the releases. So the check uses the default baseline."
+        )
 
 
 def warn_about_service(order: ReleaseOrder, entries: Sequence[Entry], now: float) -> Iterator[str]:

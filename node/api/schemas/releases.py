@@ -14,7 +14,8 @@ class ReleaseFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     environment: str = ""
     limit: Annotated[int, msgspec.Meta(ge=1)] = 10  # The list has this many releases of each service.
     min_count: Annotated[int, msgspec.Meta(ge=1)] = 1  # A rarer error does not count against a release.
-    brief: bool = False  # The verdict has only the new and the returned errors.
+    brief: bool = False  # The verdict has only the new, returned and rising errors.
+    against: str = ""  # This release is the baseline of the verdict. The list always uses the default.
 
 
 class ReleaseRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,6 +27,15 @@ class ReleaseRow(msgspec.Struct, frozen=True, kw_only=True):
     last_seen: str
     new: int
     returned: int
+    rising: int = 0
+    baseline: str = ""  # The release is compared with this release. A service's first release has none.
+    doubts: list[
+        str
+    ] = []  # These are the reasons why the fleet cannot tell whether the release is worse.
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.new or self.returned or self.rising)
 
 
 class ReleaseList(msgspec.Struct, frozen=True):
@@ -45,6 +55,13 @@ class ReleaseError(msgspec.Struct, frozen=True, kw_only=True):
     exact: bool = True  # Otherwise the counts are upper bounds.
     ignored: str = ""  # This is the reason why it does not count against the release, such as `muted`.
     issue: IssueRef | None = None
+    baseline_count: int = 0
+    baseline_rate: float = 0.0
+    at_least: bool = False  # The SDK drops repeats, so `count` is a lower bound.
+    began_in: str = ""  # A new or returned error began in this release, if that is another release.
+    same_title: str = ""  # This known error has the title of a new error.
+    peak: int = 0  # A rising error occurred this often in the release's busiest 15 minutes.
+    usual_peak: int = 0  # It occurred this often in the busiest 15 minutes or day of older releases.
 
 
 class ErrorGroup(msgspec.Struct, frozen=True):
@@ -61,16 +78,24 @@ class ServiceRelease(msgspec.Struct, frozen=True, kw_only=True):
     returned: ErrorGroup
     known: ErrorGroup = ErrorGroup()
     not_seen: ErrorGroup = ErrorGroup()
+    rising: ErrorGroup = ErrorGroup()
 
     @property
     def has_failed(self) -> bool:
-        return bool(self.summary.new or self.summary.returned)
+        return self.summary.has_failed
 
 
 class ReleaseVerdict(msgspec.Struct, frozen=True, kw_only=True):
     release: str  # This is the name that was asked for.
-    passed: bool | None  # It is None if this node cannot give a verdict, and `reason` then says why.
+    passed: bool | None  # It is None if there is no verdict, and `reason` then says why.
     reason: str = ""
     services: list[ServiceRelease] = []  # It is empty if no error has this release.
     known_releases: list[str] = []  # If `services` is empty, this list has the latest releases.
     warnings: list[str] = []
+    against: str | None = (
+        None  # This is the baseline that was asked for. A node before version 0.10.0 omits it.
+    )
+    baseline: str = ""  # This is the baseline that was used, if the verdict is about one service.
+    doubts: list[
+        str
+    ] = []  # These are the reasons why the counts allow no verdict. A failure overrides them.

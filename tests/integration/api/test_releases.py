@@ -107,9 +107,10 @@ async def test_an_error_that_an_older_release_or_none_also_has_is_not_new(shop, 
     await shop.wait(pause)
     await shop.fail("2.4.0", 1)
     await shop.fail("", 2)
+    await shop.fail("2.5.0", 3)  # Otherwise it would look rolled back.
     await shop.fail("2.6.0", 3)
     assert await shop.groups("2.5.0") == {"new": [3], "known": [1, 2]}
-    assert await shop.listed() == [("2.6.0", 0, 0), ("2.5.0", 1, 0), ("2.4.0", 0, 0)]
+    assert await shop.listed() == [("2.6.0", 0, 0), ("2.5.0", 1, 0), ("2.4.0", 1, 0)]
 
 
 async def test_merged_errors_go_by_their_oldest_member(shop):
@@ -136,7 +137,7 @@ async def test_commits_are_ordered_by_time_also_after_their_day_is_summed_up(sho
 
 @pytest.mark.long
 @PAUSES
-async def test_only_the_first_release_with_a_returned_error_fails(shop, pause):
+async def test_a_returned_error_is_known_once_the_baseline_has_it(shop, pause):
     await shop.fail("2.3.0", 1)
     await shop.fail("2.4.0", 1)
     await shop.decide("resolve", 1)
@@ -147,7 +148,7 @@ async def test_only_the_first_release_with_a_returned_error_fails(shop, pause):
     for _ in range(3):  # The counts that showed the return expire.
         await shop.wait(20 * DAY)
         await shop.fail("2.6.0", 1)
-        assert (await shop.judge("2.6.0")).passed
+        assert (await shop.judge("2.6.0", against="2.5.0")).passed
     await shop.decide("resolve", 1)
     await shop.fail("2.7.0", 1)
     assert await shop.groups("2.7.0") == {"returned": [1]}
@@ -192,7 +193,8 @@ async def test_a_canary_fails_within_the_grace_of_a_closing_and_the_next_release
 
 async def test_muted_errors_and_outages_are_listed_but_do_not_count(shop):
     await shop.fail("2.5.0", 1, 2)
-    await shop.fail("2.5.0", *range(10, 16), count=3, cause="db")
+    await shop.fail_together("2.5.0", "no connection to db:5432", count=3)
+    await shop.fail_together("1.0", "no connection to db:5432", [16], service="billing")
     await shop.decide("mute", 1)
     await shop.decide("mute", 2, until="release", release="shop@2.6.0")
     verdict = await shop.judge("2.5.0")

@@ -1,0 +1,73 @@
+"""The reasons why the counts do not show whether a release is worse. Each doubt is a text for people.
+
+A doubt turns a pass into no verdict, whereas a warning only accompanies a verdict.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from aggregator.counts.catalog import Entry
+from aggregator.counts.ledger import Ledger
+from aggregator.counts.trend import HOUR
+from aggregator.counts.writer import OVERFLOW_NAME
+from aggregator.releases.groups import Changes, ErrorInRelease
+from aggregator.releases.outages import OutageInRelease
+from node.api.words.answers import NAME
+
+_OVERFLOW = (
+    "A node had too many different errors in the last hour and counted some together, so a new error may be hidden. "
+    "Run `aggregator status` to find the machine."
+)
+
+
+def list_doubts(changes: Changes, least: int) -> list[str]:
+    """`least` is the minimum count."""
+    errors = (*changes.new, *changes.returned)
+    return [*_doubt_lower_bounds(errors, least), *map(_doubt_outage, changes.unclear)]
+
+
+def _doubt_lower_bounds(errors: Iterable[ErrorInRelease], least: int) -> Iterator[str]:
+    unsure = [each for each in errors if each.at_least and not each.ignored and each.is_below(least)]
+    if unsure:
+        yield (
+            f"The SDK drops repeats of {unsure[0].group[:NAME]}, so that error may have reached "
+            f"the minimum count of {least:,}. Turn off the SDK's deduplication, or check without --min-count."
+        )
+
+
+def _doubt_outage(outage: OutageInRelease) -> str:
+    name = outage.name[:NAME]
+    advice = f"Run `aggregator show {name}`, and mute the outage if the release is not to blame."
+    if not outage.cause:
+        return f"This release is part of an outage whose cause is not known yet. {advice}"
+    return (
+        f"Only this release has the outage “{outage.cause}”, so it may have a wrong setting, "
+        f"such as a mistyped host name. {advice}"
+    )
+
+
+def doubt_overflow(ledger: Ledger, first_error: float | None, now: float) -> list[str]:
+    """`first_error` is the time of the release's first error, or None if it has had none."""
+    overflow = ledger.summaries.get(OVERFLOW_NAME)
+    if overflow is None or overflow.last < now - HOUR:
+        return []
+    return [] if first_error is not None and first_error > overflow.last else [_OVERFLOW]
+
+
+def doubt_spelling(entries: Sequence[Entry], service: str, environment: str) -> list[str]:
+    """A name in the wrong letter case selects no errors. An empty name selects all."""
+    sources = {entry.sources for entry in entries} if service or environment else ()
+    if doubts := _doubt_name("service", service, {name for each in sources for name in each.services}):
+        return doubts
+    selected = [each.environments for each in sources if not service or service in each.services]
+    if None in selected:  # One error has too many environments to list them.
+        return []
+    return _doubt_name("environment", environment, {name for each in selected for name in each or ()})
+
+
+def _doubt_name(kind: str, name: str, known: Collection[str]) -> list[str]:
+    similar = [each for each in known if each.strip().casefold() == name.strip().casefold()]
+    if not name or name in known or not similar:
+        return []
+    return [
+        f"The fleet knows the {kind} {min(similar)!r}, but not {name!r}. Spell the name as the program does."
+    ]

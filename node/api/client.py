@@ -91,6 +91,10 @@ class Refused(Exception):
     """The node refused the request. The text is its own."""
 
 
+class InvalidRequest(Refused):
+    """The request itself is wrong, so asking again does not help."""
+
+
 class NeedsFullNode(Refused):
     """A light node cannot answer this. The text names a full node."""
 
@@ -150,7 +154,15 @@ class Client:
 
     def release(self, name: str, wanted: ReleaseFilter) -> ReleaseVerdict:
         path = f"releases/{quote(name, safe='')}?{_format_query(wanted)}"
-        return self._ask("GET", path, ReleaseVerdict, seconds=LIST_SECONDS)
+        verdict = self._ask("GET", path, ReleaseVerdict, seconds=LIST_SECONDS)
+        if verdict.against is not None:
+            return verdict
+        if wanted.against:
+            raise Refused(f"the running node is too old for --against: {OTHER_VERSION}")
+        verdict.warnings.append(
+            f"The running node is too old to compare with a baseline: {OTHER_VERSION}."
+        )
+        return verdict
 
     def bundles(self) -> list[BundleRow]:
         return self._ask("GET", "bundles", list[BundleRow])
@@ -288,7 +300,7 @@ class Client:
         if (status, received) == (404, b"Not Found"):  # the node lacks the route
             raise Refused(f"the running node is too old for this: {OTHER_VERSION}")
         if status >= 400:
-            raise (NeedsFullNode if status == 421 else Refused)(_error_in(received))
+            raise {400: InvalidRequest, 421: NeedsFullNode}.get(status, Refused)(_error_in(received))
         if status >= 300:
             raise Refused("that name does not exist")  # an empty name leads to another address
         if wanted is not None:

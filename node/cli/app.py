@@ -170,18 +170,21 @@ def add_queries(verbs: Verbs) -> None:
 
 def _add_releases(verbs: Verbs) -> None:
     verbs.title("Judge a deploy")
-    text = "list the recent releases, with their new and returned errors"
+    text = "list the recent releases, with their new, returned and rising errors"
     listing = verbs.add("releases", "errors.releases.releases", text)
     verbs = Verbs(listing, required=False)
     show = verbs.add(
-        "show", "errors.releases.show", "list a release's errors as new, returned, known or not seen"
+        "show",
+        "errors.releases.show",
+        "list a release's errors as new, returned, rising, known or not seen",
     )
     check = verbs.add(
-        "check", "errors.releases.check", "exit with 1 if a release has a new or returned error"
+        "check", "errors.releases.check", "exit with 1 if a release is worse than the one it replaces"
     )
     check.epilog = (
         "The exit code is 0 if the release passes, 1 if it fails, 2 for invalid usage, "
         "and 3 if the release cannot be judged. "
+        "A release fails if it has a new, returned or rising error, compared with its baseline. "
         "A release without any error passes."
     )
     for verb in (show, check):
@@ -195,8 +198,10 @@ def _add_releases(verbs: Verbs) -> None:
         verb.text("--service", "only this service", default=argparse.SUPPRESS)
         text = "only occurrences in this environment, even if a rule gives them no issue"
         verb.text("--environment", text, metavar="NAME", default=argparse.SUPPRESS)
+    text = "the release that this one replaces (default: the previous release that was not rolled back)"
+    check.text("--against", text, metavar="RELEASE")
     check.number("--min-count", "ignore an error with fewer than N occurrences (default: 1)", default=1)
-    text = "keep watching for this long, such as 10m, and fail at the first new or returned error"
+    text = "keep watching for this long, such as 10m, and fail at the first error that counts"
     check.text("--wait", text, metavar="TIME", default="0s")
 
 

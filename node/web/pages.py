@@ -218,7 +218,7 @@ def _list_latest_releases(node: Client, wanted: ErrorFilter) -> list[ReleaseRow]
     yesterday = rfc3339(time.time() - DAY)
 
     def rank(row: ReleaseRow) -> tuple[int, str]:
-        return row.new + row.returned if row.first_seen > yesterday else 0, row.first_seen
+        return row.new + row.returned + row.rising if row.first_seen > yesterday else 0, row.first_seen
 
     return sorted(found.releases, key=rank, reverse=True)[:LATEST_RELEASES]
 

@@ -23,7 +23,7 @@ PURPOSES = {
     "GET /v1/errors/{name}/occurrences": "The error's recent [occurrences](../occurrences.md) in the whole fleet.",
     "GET /v1/errors/{name}/preview": "The issue that would be created for the error.",
     "GET /v1/releases": "The recent [releases](../releases.md) of each service.",
-    "GET /v1/releases/{name}": "Whether one release passes, with its new, returned and known errors.",
+    "GET /v1/releases/{name}": "Whether one release passes, with its new, returned, rising and known errors.",
     "GET /v1/stats": "Totals over all errors.",
     "GET /v1/decisions": "The decisions of operators that are in force, such as mutes and merges.",
     "POST /v1/decisions": f"Makes a decision. `action` is one of: {', '.join(ACTIONS)}.",

@@ -90,7 +90,7 @@ def test_the_tab_of_releases_leads_to_the_error_that_a_release_brought(visit):
     page.get_by_role("link", name="Releases", exact=True).click()
     page.locator("section", has_text="billing").get_by_role("link", name="2.1.0").click()
     expect(page.locator("section", has_text="Rate in 2.0.3").first).to_contain_text("Known")
-    page.locator("section", has_text="first seen in this release").get_by_text("reportlab").click()
+    page.locator("section", has_text="not seen in 2.0.3 or earlier").get_by_text("reportlab").click()
     expect(page.locator("figure", has_text="By month")).to_be_visible()
 
 

@@ -6,6 +6,12 @@ from node.api.schemas.releases import ErrorGroup, ReleaseError, ReleaseRow, Serv
 
 NO_RELEASES = "No error has named a release in the last 30 days."
 RATES = "Rates are occurrences over time. They also change with a service's traffic, which the fleet does not know."
+RENAMED = "If only a caller was renamed, merge the two errors:"
+PEAKS = (
+    "A peak is the count in the busiest 15 minutes of the last day. "
+    "If older releases had none, their busiest day counts instead."
+)
+LOWER_BOUND = "≥ means at least: the SDK drops repeats of an error without counting them."
 UPPER_BOUND = "≤ means at most: the stored counts cannot be split by both release and environment."
 
 
@@ -22,38 +28,54 @@ def name_release(row: ReleaseRow) -> str:
 
 def describe_verdict(found: ServiceRelease) -> str:
     """Like `describe_changes`, for a text that also lists the errors that do not count."""
-    is_excused = not found.has_failed and (found.new.total or found.returned.total)
+    is_excused = not found.has_failed and (found.new.total or found.returned.total or found.rising.total)
     return describe_changes(found.summary) + (" that count" if is_excused else "")
 
 
 def describe_changes(row: ReleaseRow) -> str:
     """Such as `2 new errors, 1 returned`."""
-    if row.new and row.returned:
-        return f"{plural(row.new, 'new error')}, {row.returned:,} returned"
-    if row.returned:
-        return plural(row.returned, "returned error")
-    return plural(row.new, "new error") if row.new else "no new or returned errors"
+    counts = [(row.new, "new"), (row.returned, "returned"), (row.rising, "rising")]
+    if not row.has_failed:
+        return "no new, returned or rising errors"
+    (count, kind), *others = (each for each in counts if each[0])
+    return ", ".join([plural(count, f"{kind} error"), *(f"{count:,} {kind}" for count, kind in others)])
+
+
+def describe_baseline(baseline: str, service: str) -> str:
+    return f"Its baseline is {name_version(baseline, service)}." if baseline else "It has no baseline."
 
 
 def list_groups(found: ServiceRelease) -> list[tuple[str, str, ErrorGroup]]:
     """The name, the meaning and the errors of each group that has errors."""
-    previous = name_version(found.previous, found.summary.service)
+    baseline = name_version(found.summary.baseline, found.summary.service)
+    new = (
+        f"not seen in {baseline} or earlier"
+        if found.summary.baseline
+        else "not seen in an earlier release"
+    )
     groups = [
-        ("New", "first seen in this release", found.new),
+        ("New", new, found.new),
         ("Returned", "fixed or resolved, and back in this release", found.returned),
+        ("Rising", "known, but at least ten times as frequent at its peak", found.rising),
         ("Known", "seen before this release", found.known),
-        ("Not seen", f"frequent in {previous}, and absent so far", found.not_seen),
+        ("Not seen", f"frequent in {baseline}, and absent so far", found.not_seen),
     ]
     return [each for each in groups if each[2].total]
 
 
 def list_figures(error: ReleaseError) -> tuple[str, ...]:
-    """Its count, its rate and its previous rate. An error that was not seen has its previous count and rate."""
+    """Its count, its rate and its rate in the baseline.
+
+    An error that was not seen has its count and rate in the baseline, and a rising error has its count and its peaks.
+    """
+    bound = "≥" if error.at_least else "" if error.exact else "≤"
+    count = f"{bound}{error.count or error.baseline_count:,}"
+    if error.peak:
+        return count, f"{error.peak:,}", f"{error.usual_peak:,}"
     # Both rates have the same unit, so that they can be compared at a glance.
-    factor, unit = (1, "h") if max(error.rate, error.previous_rate) >= 1 else (24, "day")
-    rate, previous = (_format_rate(each * factor, unit) for each in (error.rate, error.previous_rate))
-    count = f"{'' if error.exact else '≤'}{error.count or error.previous_count:,}"
-    return (count, rate, previous) if error.count else (count, previous)
+    factor, unit = (1, "h") if max(error.rate, error.baseline_rate) >= 1 else (24, "day")
+    rate, before = (_format_rate(each * factor, unit) for each in (error.rate, error.baseline_rate))
+    return (count, rate, before) if error.count else (count, before)
 
 
 def _format_rate(rate: float, unit: str) -> str:

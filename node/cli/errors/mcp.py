@@ -135,8 +135,10 @@ class Tools:
     def review_release(self, release: str = "", service: str = "", environment: str = "") -> str:
         """Say whether a deploy made things worse. Without `release`, list the recent releases of each service.
 
-        The errors of a release are new, returned (they had been fixed), known, or not seen (so far). Only new and
-        returned errors count against it. Rates are occurrences in an hour, and depend on traffic, which is unknown.
+        Compared with its baseline (the release that it replaces), the errors of a release are new, returned (they had
+        been fixed), rising, known, or not seen (so far). Only new, returned and rising errors count against it. If
+        `passed` is null, `reason` says why there is no verdict.
+        Rates are occurrences in an hour, and depend on traffic, which is unknown.
         `release`: such as 2.5.0, shop@2.5.0 or a commit. The names of the errors work with show_error.
         """
         wanted = ReleaseFilter(service=service, environment=environment)

@@ -6,10 +6,12 @@ import time
 from collections.abc import Iterable
 
 from aggregator.counts.release_names import shorten_release
+from aggregator.text import join_with_and
 from aggregator.times import read_duration
-from node.api.client import Refused, Unreachable
+from node.api.client import InvalidRequest, Refused, Unreachable
 from node.api.schemas.releases import (
     ErrorGroup,
+    ReleaseError,
     ReleaseFilter,
     ReleaseList,
     ReleaseVerdict,
@@ -24,7 +26,12 @@ NO_VERDICT = UNREACHABLE  # the exit code
 POLL = 1.0  # seconds between two questions of `--wait`
 LINE = 80  # characters
 SHOWN = 20  # A group prints this many errors.
-FIGURES = {"Known": ("TIMES", "RATE", "RATE BEFORE"), "Not seen": ("TIMES BEFORE", "RATE BEFORE")}
+HINTS = 5  # A verdict explains this many errors that began in another release or have a namesake.
+FIGURES = {
+    "Rising": ("TIMES", "PEAK", "PEAK BEFORE"),
+    "Known": ("TIMES", "RATE", "RATE BEFORE"),
+    "Not seen": ("TIMES BEFORE", "RATE BEFORE"),
+}
 IGNORED = "An error with a reason in brackets does not count against the release."
 CLEAR_LINE = "\r\x1b[K"
 
@@ -39,31 +46,44 @@ def show(cli: Cli, name: str, service: str = "", environment: str = "") -> Answe
     found = cli.node.release(
         _require_name(name), ReleaseFilter(service=service, environment=environment)
     )
-    if found.passed is None:
+    if found.passed is None and not found.doubts:
         return complain(found.reason, NO_VERDICT)
-    _warn(cli, found.warnings)
+    _warn(cli, [*found.warnings, *found.doubts])
     return Answer(found, lambda found: _format_groups(found, service))
 
 
 def check(
-    cli: Cli, name: str, service: str = "", environment: str = "", min_count: int = 1, wait: str = "0s"
+    cli: Cli,
+    name: str,
+    service: str = "",
+    environment: str = "",
+    min_count: int = 1,
+    wait: str = "0s",
+    against: str = "",
 ) -> Answer | int:
     """Only a verdict against the release exits with 1, because deploy scripts roll back on that."""
     seconds = read_duration(wait)
     if seconds is None:
         raise Usage(f"--wait {safe(wait)}: expected a duration with a unit, such as 30s, 10m or 1h")
-    wanted = ReleaseFilter(service=service, environment=environment, min_count=min_count, brief=True)
+    wanted = ReleaseFilter(
+        service=service,
+        environment=environment,
+        min_count=min_count,
+        brief=True,
+        against=against.strip(),
+    )
     try:
         found = _watch(cli, _require_name(name), wanted, seconds)
+    except InvalidRequest as error:
+        raise Usage(str(error)) from None
     except (Refused, Unreachable, SetupError) as error:
         found = ReleaseVerdict(release=name, passed=None, reason=str(error))
-    if found.passed is None:
+    if found.passed is None and not found.doubts:
         complain(f"no verdict: {found.reason}", NO_VERDICT)
         return Answer(found, "", NO_VERDICT) if cli.as_json else NO_VERDICT
     _warn(cli, found.warnings)
-    return Answer(
-        found, lambda found: _format_verdict(found, service), DONE if found.passed else PROBLEM
-    )
+    code = NO_VERDICT if found.passed is None else DONE if found.passed else PROBLEM
+    return Answer(found, lambda found: _format_verdict(found, service), code)
 
 
 def _require_name(name: str) -> str:
@@ -76,6 +96,12 @@ def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> Releas
     """Ask until the release fails or the time is over. A node that has answered once may restart meanwhile."""
     deadline, has_answered = time.monotonic() + seconds, False
     is_terminal = seconds > 0 and sys.stderr.isatty()
+    if seconds > 0 and not is_terminal:  # The log of a deploy must show why nothing happens.
+        print(
+            _fill(f"Watching {shorten_release(name)} for {_format_time(seconds)}."),
+            file=sys.stderr,
+            flush=True,
+        )
     try:
         while True:
             is_last = time.monotonic() >= deadline
@@ -97,11 +123,15 @@ def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> Releas
 
 
 def _format_progress(found: ReleaseVerdict, left: float) -> str:
-    state = (
-        "waiting for the node" if found.passed is None else "passing" if found.services else "no errors"
-    )
+    state = "passing" if found.services else "no errors"
+    if found.passed is None:
+        state = "no verdict" if found.doubts else "waiting for the node"
     name = safe(shorten_release(found.release))[:32]
-    return f"Watching {name}: {state} so far, {int(left) // 60}:{int(left) % 60:02} left"
+    return f"Watching {name}: {state} so far, {_format_time(left)} left"
+
+
+def _format_time(seconds: float) -> str:
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
 
 
 def _warn(cli: Cli, warnings: Iterable[str]) -> None:
@@ -122,24 +152,36 @@ def _format_list(found: ReleaseList, service: str) -> str:
         (
             row.service or "-",
             words.name_version(row.name, row.service),
+            words.name_version(row.baseline, row.service) or "-",
             ago(row.first_seen),
             row.new,
             row.returned,
+            row.rising,
         )
         for row in found.releases
     ]
-    listed = table(("SERVICE", "RELEASE", "FIRST SEEN", "NEW", "RETURNED"), rows, "")
-    return f"{listed}\n\nTo see one: aggregator releases show RELEASE" if sys.stdout.isatty() else listed
+    columns = "SERVICE", "RELEASE", "BASELINE", "FIRST SEEN", "NEW", "RETURNED", "RISING"
+    parts = [table(columns, rows, "")]
+    if unclear := [
+        words.name_release(row) for row in found.releases if row.doubts and not row.has_failed
+    ]:
+        parts.append(_fill(f"There is no verdict on {join_with_and(unclear)}."))
+    if sys.stdout.isatty():
+        parts.append("To see one: aggregator releases show RELEASE")
+    return "\n\n".join(parts)
 
 
 def _format_verdict(found: ReleaseVerdict, service: str) -> str:
+    parts = [_fill(f"No verdict: {found.reason}")] if found.passed is None else []
     if not found.services:
-        return _format_unknown(found, service, "Passed. ")
-    parts: list[str] = []
+        return "\n\n".join([*parts, _format_unknown(found, service, "Passed. " if found.passed else "")])
     for each in found.services:
-        verdict = "Failed" if each.has_failed else "Passed"
         row = each.summary
-        parts.append(_fill(f"{verdict}: {words.name_release(row)} has {words.describe_verdict(each)}."))
+        verdict = "Failed: " if each.has_failed else "" if found.doubts else "Passed: "
+        baseline = words.describe_baseline(row.baseline, row.service)
+        parts.append(
+            _fill(f"{verdict}{words.name_release(row)} has {words.describe_verdict(each)}. {baseline}")
+        )
         parts += _format_service(each)
     return "\n\n".join(parts + _list_notes(found))
 
@@ -150,9 +192,9 @@ def _format_groups(found: ReleaseVerdict, service: str) -> str:
     parts: list[str] = []
     for each in found.services:
         row = each.summary
-        previous = f", after {words.name_version(each.previous, row.service)}" if each.previous else ""
-        text = f"{words.name_release(row)} was first seen {ago(row.first_seen)}{previous}."
-        parts.append(_fill(f"{text} It has {words.describe_verdict(each)}."))
+        text = f"{words.name_release(row)} was first seen {ago(row.first_seen)}."
+        baseline = words.describe_baseline(row.baseline, row.service)
+        parts.append(_fill(f"{text} It has {words.describe_verdict(each)}. {baseline}"))
         parts += _format_service(each)
     return "\n\n".join(parts + _list_notes(found))
 
@@ -160,14 +202,35 @@ def _format_groups(found: ReleaseVerdict, service: str) -> str:
 def _format_unknown(found: ReleaseVerdict, service: str, verdict: str = "") -> str:
     names = ", ".join(found.known_releases)
     known = f"The latest releases are {names}." if names else words.NO_RELEASES
-    return f"{_fill(verdict + words.explain_unknown(found.release, service))}\n{_fill(known)}"
+    baseline = f" {words.describe_baseline(found.baseline, service)}" if found.baseline else ""
+    return f"{_fill(verdict + words.explain_unknown(found.release, service) + baseline)}\n{_fill(known)}"
 
 
 def _format_service(found: ServiceRelease) -> list[str]:
-    return [
+    parts = [
         f"{paint(name, BOLD)}: {safe(meaning)}\n{_format_errors(group, FIGURES.get(name))}"
         for name, meaning, group in words.list_groups(found)
     ]
+    hints = [
+        _format_hints(each, found.summary.service)
+        for each in (*found.new.errors[:SHOWN], *found.returned.errors[:SHOWN])
+        if not each.ignored and (each.began_in or each.same_title)
+    ]
+    return [*parts, "\n".join(hints[:HINTS])] if hints else parts
+
+
+def _format_hints(error: ReleaseError, service: str) -> str:
+    """The command has a line of its own, so that it can be copied."""
+    name, namesake = error.name[:NAME], error.same_title[:NAME]
+    lines = (
+        [_fill(f"{name} began in {words.name_version(error.began_in, service)}.")]
+        if error.began_in
+        else []
+    )
+    if namesake:
+        lines.append(_fill(f"{name} has the same title as the known error {namesake}. {words.RENAMED}"))
+        lines.append(f"  aggregator merge {namesake} {name}")
+    return "\n".join(lines)
 
 
 def _format_errors(group: ErrorGroup, figures: tuple[str, ...] | None) -> str:
@@ -185,11 +248,15 @@ def _format_errors(group: ErrorGroup, figures: tuple[str, ...] | None) -> str:
 
 
 def _list_notes(found: ReleaseVerdict) -> list[str]:
+    rising = [error for each in found.services for error in each.rising.errors]
     changes = [error for each in found.services for error in (*each.new.errors, *each.returned.errors)]
     known = [error for each in found.services for error in each.known.errors[:SHOWN]]
+    errors = *changes, *rising, *known
     notes = [
-        IGNORED if any(each.ignored for each in changes) else "",
+        IGNORED if any(each.ignored for each in (*changes, *rising)) else "",
+        words.PEAKS if rising else "",
         words.RATES if known else "",
-        "" if all(each.exact for each in (*changes, *known)) else words.UPPER_BOUND,
+        "" if all(each.exact for each in errors) else words.UPPER_BOUND,
+        words.LOWER_BOUND if any(each.at_least for each in errors) else "",
     ]
     return ["\n".join(map(_fill, filter(None, notes)))] if any(notes) else []

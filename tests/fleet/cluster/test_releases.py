@@ -1,6 +1,8 @@
 """`releases check` judges a canary with real nodes, and gives no verdict where it cannot know."""
 
 import json
+import re
+import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -9,7 +11,9 @@ import pytest
 
 from tests import forked
 from tests.fleet.fleet import name
+from tests.fleet.harness import ROOT
 from tests.fleet.machines import Machine, wait_for
+from tests.releases import unpack_release
 from tests.sender import error
 
 pytestmark = pytest.mark.long
@@ -34,12 +38,13 @@ def test_a_canary_on_a_light_node_fails_for_its_one_new_bug(tmp_path_factory):
         assert unknown.returncode == 0
         assert "The latest releases are shop@2.4.0" in unknown.stdout
         assert "less than seven days" in unknown.stderr
+        assert unknown.stderr.startswith("Watching 2.5.0 for 0:01.\n")
 
         watch = pool.submit(releases, full, "check", "2.5.0", "--wait", "5m")
         canary.report_now(failing("shop@2.5.0", range(2, 7)))
         failed = watch.result()
         assert failed.returncode == 1, failed.stderr
-        assert "Failed: shop 2.5.0 has 1 new error." in failed.stdout
+        assert "Failed: shop 2.5.0 has 1 new error. Its baseline is 2.4.0." in failed.stdout
         assert [number for number in range(1, 7) if f"Error{number}:" in failed.stdout] == [6]
 
         passed = releases(full, "check", "shop@2.5.0", "--min-count", "3", "--json")
@@ -77,3 +82,88 @@ def test_a_node_gives_no_verdict_until_it_has_caught_up(tmp_path):
         codes = wait_for(lambda: {releases(second, "check", "2.0").returncode} - {3})
         assert codes == {0}
         assert "Known" in releases(second, "show", "2.0").stdout
+
+
+# The canary runs once. It has an old bug, and the commit's file says what else it does.
+DEPLOY = """#!/bin/sh
+echo "$1" >> calls
+case $1 in
+  --print-running) cat running ;;
+  --canary) "$PYTHON" billing.py "$2" && echo yes > alive || echo no > alive ;;
+  --is-canary-alive) grep -q yes alive ;;
+  --all) echo "$2" > running ;;
+esac
+"""
+BILLING = """
+import logging, pathlib, sys
+code = pathlib.Path(sys.argv[1]).read_text()
+if code == "no start":
+    sys.exit(1)
+import aggregator
+aggregator.install(service="billing", release=sys.argv[1])
+for job in [lambda: 1 / 0] + [lambda: {}["currency"]] * (4 if code == "bug" else 0):
+    try:
+        job()
+    except Exception:
+        logging.exception("the job failed")
+"""
+
+
+def test_the_script_of_the_guide_stops_each_bad_commit_and_ships_the_fix(tmp_path):
+    [script] = re.findall(r"```bash\n(.*?)```", (ROOT / "docs/guide/releases.md").read_text(), re.DOTALL)
+    commits = {
+        "aaaaaaa": "good",
+        "bbbbbbb": "bug",
+        "ccccccc": "bug",
+        "ddddddd": "no start",
+        "eeeeeee": "good",
+    }
+    with ExitStack() as stack:
+        full = Machine(tmp_path / "full", stack).found()
+        files = {"deploy.sh": DEPLOY, "billing.py": BILLING, "running": "aaaaaaa\n", **commits}
+        for file, text in files.items():
+            (full.directory / file).write_text(text)
+        (full.directory / "deploy.sh").chmod(0o755)
+        command = f'aggregator() {{ {forked.shell_command("node.cli")} --config {full.config} "$@"; }}\n'
+        environment = full.environment | {
+            "PYTHON": sys.executable,
+            "AGGREGATOR_SOCKET": str(full.socket),
+        }
+
+        def run(text, commit):
+            arguments = ["bash", "-c", text, "script", commit]
+            return subprocess.run(
+                arguments, env=environment, cwd=full.directory, capture_output=True, text=True
+            )
+
+        def deploy(commit, wait):
+            done = run(command + script.replace("--wait 10m", f"--wait {wait}"), commit)
+            return done, (full.directory / "calls").read_text().split()[-1]
+
+        run('./deploy.sh --canary "$1"', "aaaaaaa")
+        wait_for(full.control.errors)
+        for commit in ("bbbbbbb", "ccccccc"):
+            done, last_call = deploy(commit, "2m")
+            assert (done.returncode, last_call) == (1, "--rollback")
+            assert f"Failed: billing {commit} has 1 new error. Its baseline is aaaaaaa." in done.stdout
+        assert "began in bbbbbbb." in done.stdout
+        assert [deploy(commit, "1s")[1] for commit in ("ddddddd", "eeeeeee")] == ["--rollback", "--all"]
+        assert (full.directory / "running").read_text() == "eeeeeee\n"
+
+        full.report_now(failing("ccccccc", [1]))
+        assert releases(full, "check", "ccccccc", "--against", "aaaaaaa").returncode == 2
+        misspelled = releases(full, "check", "ccccccc", "--service", "Billing")
+        assert (misspelled.returncode, misspelled.stdout.startswith("No verdict: ")) == (3, True)
+
+
+def test_a_node_that_is_too_old_for_a_baseline_gives_no_verdict(tmp_path):
+    with ExitStack() as stack:
+        old = Machine(tmp_path / "old", stack)
+        environment = dict(old.environment)
+        old.environment["PYTHONPATH"] = str(unpack_release("4f0f8478"))
+        old.found().report_now(failing("1.0", [1]) + failing("1.1", [1]))
+        old.environment = environment
+        refused = releases(old, "check", "1.1", "--against", "1.0")
+        assert (refused.returncode, "too old for --against" in refused.stderr) == (3, True)
+        passed = releases(old, "check", "1.1")
+        assert (passed.returncode, "too old to compare" in passed.stderr) == (0, True)

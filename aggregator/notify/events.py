@@ -31,7 +31,7 @@ from aggregator.issues.text.content import machines_of
 from aggregator.notify.new_errors import FRESH as FRESH
 from aggregator.notify.new_errors import NewErrors as NewErrors
 from aggregator.reason import Reason
-from aggregator.redact import redact_public, redact_strictly
+from aggregator.redact import hide_quoted_values, redact_public, redact_strictly
 from aggregator.state import SharedState, machine_name
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import is_outage, members_of
@@ -247,7 +247,7 @@ def name_release(release: str) -> str:
 
 
 def harmless(text: str) -> str:
-    return truncate(plain(redact_public(text)), TEXT_BYTES)
+    return truncate(plain(hide_quoted_values(redact_public(text))), TEXT_BYTES)
 
 
 # Results of filing: which are news, once each

@@ -2,14 +2,16 @@
 
 A secret is recognised by its form (`shapes`), by the name before it (`assignments`), or because the environment of the
 process holds it (`values`). Everything that helps to find a bug stays: names, schemes, users, hosts and types. A second
-`redact_text` changes nothing. Text that leaves the fleet also loses personal data (`redact_public`) and random words
-(`redact_strictly`). Add new rules only to `public`: anywhere else they rename errors.
+`redact_text` changes nothing. Text that leaves the fleet also loses personal data (`redact_public`), and random words
+and the values that libraries quote (`redact_strictly`). Add new rules only to `public` or `quoted`: anywhere else they
+rename errors.
 
 Every program that reports errors imports this package. So it uses only the standard library, and compiles an
 expression when it is first needed. All functions take linear time, whatever the text contains.
 """
 
 from aggregator.redact.public import hide_personal
+from aggregator.redact.quoted import hide_quoted_values
 from aggregator.redact.shapes import REDACTED
 from aggregator.redact.text import (
     hide_multiline,
@@ -43,6 +45,7 @@ __all__ = [
     "hide_multiline",
     "hide_personal",
     "hide_queries",
+    "hide_quoted_values",
     "home_to_tilde",
     "make_private",
     "make_private_in_steps",

@@ -16,6 +16,7 @@ from functools import cache
 
 Match = re.Match[str]
 REDACTED = "[redacted]"
+MASKED = "[masked]"  # It replaces a value that need not be a secret, but may describe a person.
 
 
 def lazy_pattern(pattern: str) -> Callable[[], re.Pattern[str]]:

@@ -15,9 +15,8 @@ import re
 from bisect import bisect
 from collections.abc import Sequence
 
-from aggregator.redact.shapes import REDACTED, lazy_pattern
+from aggregator.redact.shapes import MASKED, REDACTED, lazy_pattern
 
-MASKED = "[masked]"
 _LITERAL = f"'{MASKED}'"  # With its quotes, it gives the same template as the value that it replaces.
 _SEPARATOR = "\x1e"  # It joins log lines, which may contain line breaks of their own.
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
 from aggregator.redact.needles import is_plain
 from aggregator.redact.public import hide_personal
+from aggregator.redact.quoted import hide_quoted_values
 from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
 from aggregator.steps import Slowly, finish
 
@@ -198,9 +199,13 @@ _CHAIN = lazy_pattern(rf"(?<![A-Za-z0-9]){_PART}(?>(?:[+/_\-!@#$%^&*?~]{{1,3}}+{
 _CHARS = lazy_pattern(r"[A-Za-z0-9]++")
 
 
-def redact_strictly(text: str) -> str:
-    """`redact_public`, and without random words. Hashes and UUIDs keep enough digits for a search."""
-    text = _HEX_ID().sub(_shorten_id, redact_public(text))
+def redact_strictly(text: str, *, keep_quoted: bool = False) -> str:
+    """`redact_public`, and without random words and the values that libraries quote.
+
+    Hashes and UUIDs keep enough digits for a search. `keep_quoted` is for text that a person has written.
+    """
+    text = redact_public(text)
+    text = _HEX_ID().sub(_shorten_id, text if keep_quoted else hide_quoted_values(text))
     return _CHAIN().sub(lambda chain: REDACTED if _is_random(chain[0]) else chain[0], text)
 
 

@@ -9,7 +9,7 @@ import re
 from functools import lru_cache
 
 from aggregator.output.http_status import PHRASES, find_status
-from aggregator.redact import REDACTED, hide_personal, redact_public, redact_strictly
+from aggregator.redact import REDACTED, hide_personal, hide_quoted_values, redact_public, redact_strictly
 from aggregator.signature.message import FROM_MYSQL, SAID, Value, find_values, unquote
 from aggregator.signature.structures import find_words
 from aggregator.signature.values import N
@@ -134,6 +134,7 @@ def make_title(type_name: str, message: str, place: str, status: str = "") -> st
 
     It always shows the HTTP `status`, even if that is in a cause or at the end of a long message.
     """
+    message = hide_quoted_values(message)
     title = _compose(type_name, message, place, "")
     return title if status in title else _compose(type_name, message, place, f"HTTP {status}: ")
 

@@ -170,12 +170,14 @@ def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str]) -> str
 def describe(record: ErrorRecord | Evidence, test: Command) -> str:
     """The task for the engine. JSON escapes line ends and invisible characters, so no text can look like the task."""
     sample, issue, failed_fix = record if isinstance(record, Evidence) else Evidence(record)
-    error = _describe_record(sample) if sample else {}
+    error: dict[str, Any] = _redact(_describe_record(sample)) if sample else {}
     if issue and not sample:
-        error = {"issue": {"title": issue.title, "text": issue.body}}
+        # The author of an issue chose its examples, such as the query of a URL that fails.
+        title, body = (redact_strictly(each, keep_quoted=True) for each in (issue.title, issue.body))
+        error = {"issue": {"title": title, "text": body}}
     if failed_fix:
-        error["fix_that_failed"] = failed_fix
-    text = json.dumps(_redact(error), indent=2)
+        error["fix_that_failed"] = _redact(failed_fix)
+    text = json.dumps(error, indent=2)
     return _TASK.format(test=show(test), error=truncate(text, _BYTES))
 
 

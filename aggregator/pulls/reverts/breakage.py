@@ -15,7 +15,7 @@ from aggregator.github import Steps, ask
 from aggregator.issues.listing import DAY
 from aggregator.pulls.calls import ListChecks
 from aggregator.pulls.following.merges import Merge, find_parent
-from aggregator.redact import redact_public
+from aggregator.redact import hide_quoted_values, redact_public
 from aggregator.state.ci import CiError
 from aggregator.text import code_span, truncate
 
@@ -139,7 +139,7 @@ def find_causes(job: str, examined: Examined, errors: Mapping[str, CiError]) -> 
 
 def _describe(job: str, line: str, series: Series) -> str:
     def quote(text: str, size: int = NAME_BYTES) -> str:
-        return code_span(truncate(redact_public(text), size))
+        return code_span(truncate(hide_quoted_values(redact_public(text)), size))
 
     def link(run: Run) -> str:
         return f"[run {run.number}]({run.site}/actions/runs/{run.id}) of {run.commit[:COMMIT_CHARS]}"

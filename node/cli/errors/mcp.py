@@ -6,7 +6,7 @@ cannot guess, after a warning.
 
 import inspect
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from importlib.util import find_spec
 from typing import Any, Literal, TypeVar, cast
 
@@ -16,10 +16,11 @@ from msgspec.structs import replace
 from aggregator import __version__
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
+from aggregator.redact import hide_quoted_values
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import ErrorFilter, ErrorRow
+from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.schemas.releases import ReleaseFilter
 from node.api.words.answers import change_text, state_text
 from node.api.words.markdown import error_markdown
@@ -158,16 +159,27 @@ class Tools:
         except ConfigError:  # with `--socket`, nothing else needs the settings
             return False
 
-    def _show(self, name: str) -> str:
+    def _read_detail(self, name: str) -> Detail:
+        """The error, without the values of its pattern that a library has quoted."""
         detail = self._cli.node.show(name, brief=True)
-        return error_markdown(detail, sdk_variables=self._may_show_everything())
+        if not (pattern := detail.pattern):
+            return detail
+        text = hide_quoted_values(pattern.text)
+        values = pattern.values if text.count("*") == pattern.text.count("*") else []
+        return replace(detail, pattern=replace(pattern, text=text, values=values))
+
+    def _show(self, name: str) -> str:
+        text = error_markdown(self._read_detail(name), sdk_variables=self._may_show_everything())
+        return hide_quoted_values(text)
 
     def _review(self, release: str, wanted: ReleaseFilter) -> str:
         if not release:
             return format_json(self._cli.node.releases(wanted), -1)
         verdict = self._cli.node.release(release, wanted)
         for *_, group in (found for each in verdict.services for found in list_groups(each)):
-            group.errors[:] = [replace(each, title=restore(each.title)) for each in group.errors[:ROWS]]
+            group.errors[:] = [
+                replace(each, title=_show_title(each.title)) for each in group.errors[:ROWS]
+            ]
         return format_json(verdict, -1)
 
     def _count_machines(self) -> str:
@@ -178,16 +190,16 @@ class Tools:
     def _explain(self, name: str) -> str:
         if not name:
             raise Refused("give a name from search_errors")
-        detail = self._cli.node.show(name, brief=True)
+        detail = self._read_detail(name)
         explained = explain_detail(detail).value
         steps: list[tuple[str, str]] = []
-        for step, text in explained.steps:
+        for step, text in _hide_quoted_steps(explained.steps):
             if step == "fingerprint":
                 record = msgspec.convert(detail.records[0], ErrorRecord)
                 text = ", ".join(
                     select_public(record, everything=self._may_show_everything()).fingerprint
                 )
-            steps.append((step, restore(text) if step == "title" else text))
+            steps.append((step, _show_title(text) if step == "title" else text))
         return explained_text(replace(explained, steps=steps))
 
     def _search(self, wanted: ErrorFilter) -> str:
@@ -195,7 +207,7 @@ class Tools:
         rows = [
             {
                 "name": row.outage if row.outage and row.members > 1 else row.signature,
-                "title": restore(row.title),
+                "title": _show_title(row.title),
                 "times" if row.exact else "times_at_most": row.matched,
                 **_describe_matches(row),
                 **({"at_least": True} if row.at_least else {}),
@@ -212,9 +224,29 @@ class Tools:
         return format_json({"total": found.total, "page": wanted.page, "errors": rows, **note}, -1)
 
 
+def _show_title(title: str) -> str:
+    """A node of an earlier release may have left quoted values in the title."""
+    return hide_quoted_values(restore(title))
+
+
+def _hide_quoted_steps(steps: list[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+    """The steps of `explain`. A step such as `value  quoted: 'Ada' -> <q>` stays only if its message still shows it."""
+    message = ""
+    for step, text in steps:
+        if step == "message":
+            message = hide_quoted_values(text)
+        if step != "value":
+            yield step, hide_quoted_values(text)
+            continue
+        rule, _, replacement = text.partition(": ")
+        value, _, placeholder = replacement.rpartition(" -> ")
+        if (value := hide_quoted_values(value)) in message:
+            yield step, f"{rule}: {value} -> {placeholder}"
+
+
 def _describe_matches(row: ErrorRow) -> dict[str, object]:
     rows = [
-        {"name": each.name, "at": each.at, "message": message_text(each)}
+        {"name": each.name, "at": each.at, "message": hide_quoted_values(message_text(each))}
         for each in row.occurrences[:FOUND]
     ]
     return {"matching": kept_text(row), "occurrences": rows} if row.kept_matching else {}

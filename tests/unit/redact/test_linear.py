@@ -20,7 +20,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_t
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.records.severity import severity_of
-from aggregator.redact import hide_multiline, hide_queries, redact_text
+from aggregator.redact import hide_multiline, hide_queries, hide_quoted_values, redact_text
 from aggregator.redact.sql import mask_sql
 from aggregator.signature import explain
 from aggregator.signature.message import find_values, unquote
@@ -99,8 +99,13 @@ def hide_keys_in(text: str) -> list[str]:
         (find_values.__wrapped__, "b'", SIZE // 16),
         (unquote_without_end, "no ", SIZE // 4),
         (mask_sql, "SELECT params: [] ", SIZE),
+        (hide_quoted_values, "'/a?b=1 ", SIZE),
+        (hide_quoted_values, "Command # 1 (SET a\n", SIZE),
     ],
-    ids=["headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote", "SQL"],
+    ids=[
+        *("headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote", "SQL"),
+        *("queries", "pipelines"),
+    ],
 )
 @pytest.mark.slow
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):

@@ -59,7 +59,13 @@ SENTRY = {
         "word": "Mword",
     },
     "breadcrumbs": {
-        "values": [{"category": "Mcategory", "message": "Mcrumb", "data": {"note": "Mdata"}}]
+        "values": [
+            {"category": "Mcategory", "message": "Mcrumb", "data": {"note": "Mdata"}},
+            {"type": "redis", "category": "redis", "message": "SET 'Mkey' 'Mcached'"},
+            {"type": "http", "category": "httplib", "data": {"url": "https://Mcallee/Moutgoing"}},
+            {"type": "subprocess", "category": "subprocess", "message": "Mprogram Margument"},
+            {"type": "later", "category": "later", "message": "Munknown"},
+        ]
     },
     "exception": {
         "values": [
@@ -148,7 +154,7 @@ PUBLIC_OF_LOG = {"message", "service", "release", "environment", "host"}
 _WITH_STACK_TRACE = PUBLIC_OF_LOG | {"file", "function", "source"}
 PUBLIC_OF_SPAN = _WITH_STACK_TRACE | {"span", "route"}
 PUBLIC_OF_SENTRY = _WITH_STACK_TRACE | {
-    *("cause", "logged", "logger", "category", "crumb", "tag"),
+    *("cause", "logged", "logger", "category", "crumb", "callee", "program", "tag"),
     *("route", "task", "taskid", "runtime", "system", "browser", "sdk", "version"),
 }
 PUBLIC_OF_REPORT = _WITH_STACK_TRACE | {"crumb", "order", "fingerprint"}

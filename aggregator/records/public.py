@@ -11,11 +11,12 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+from aggregator.records.breadcrumbs import outline_breadcrumb
 from aggregator.records.fields import Map, as_map, drop_empty
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import mask_sql_values
 from aggregator.records.variables import OWN_LIBRARY, withhold_variables
-from aggregator.redact import REDACTED
+from aggregator.redact import REDACTED, hide_quoted_values
 
 # The node makes these records itself: the first part of their fingerprint, and their field in the context.
 _NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job"}
@@ -35,12 +36,14 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     if everything:
         return record
     is_sdk = is_from_sdk(record)
+    logs = map(outline_breadcrumb, record.logs) if is_sdk else record.logs
+    # Quoted values are masked here already, because the rules may not recognise a text that a reader has shortened.
     public = ErrorRecord(
-        message=record.message,
-        messages=record.messages,
+        message=hide_quoted_values(record.message),
+        messages=list(map(hide_quoted_values, record.messages)),
         type=record.type,
         exceptions=record.exceptions,
-        logs=record.logs,
+        logs=list(map(hide_quoted_values, logs)),
         severity=record.severity,
         service=record.service,
         release=record.release,

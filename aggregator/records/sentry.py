@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.release_names import trim_release
 from aggregator.output.statement import is_unfinished, join_statement
+from aggregator.records.breadcrumbs import label_breadcrumb
 from aggregator.records.fields import (
     Map,
     as_list,
@@ -95,7 +96,7 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
     logs, context = _read_breadcrumbs(event), _read_context(event) | read_evidence(event, record)
     if logged := context.get("logged"):  # the SDK adds its breadcrumb only after the event
         line = {
-            **event,
+            "timestamp": event.get("timestamp"),
             "category": event.get("logger"),
             "message": logged,
             "level": event.get("level") or "error",
@@ -483,16 +484,28 @@ def _read_breadcrumbs(event: Map) -> list[str]:
 
 def _format_breadcrumb(crumb: Map) -> str:
     """A line like those of our own library: `12:00:00.250 WARNING shop.cart: …`."""
-    data = as_map(crumb.get("data"))
-    message = crumb.get("message")
-    if not message:  # a request or a click
-        address = as_long_text(data.get("url")).partition("?")[0]
-        method = as_text(data.get("method") or data.get("http.request.method"))
-        message = " ".join(filter(None, (method, address, as_text(data.get("status_code")))))
+    label = label_breadcrumb(as_text(crumb.get("type")), as_text(crumb.get("category")))
     clock = _format_clock(_read_time(crumb.get("timestamp")))
-    level = as_text(crumb.get("level")).upper()
-    text = hide_queries(as_long_text(message, limits.LOG_LINE_CHARS - LINE_HEAD_CHARS))
-    return f"{clock} {level or 'INFO'} {as_text(crumb.get('category'))}: {text}"
+    level = "".join(as_text(crumb.get("level")).upper().split())
+    text = hide_queries(
+        as_long_text(_describe_breadcrumb(crumb), limits.LOG_LINE_CHARS - LINE_HEAD_CHARS)
+    )
+    return f"{clock} {level or 'INFO'} {label}: {text}"
+
+
+def _describe_breadcrumb(crumb: Map) -> object:
+    """The message. SDKs describe a request, and the program of a Node.js subprocess, only in the breadcrumb's data."""
+    data, message = as_map(crumb.get("data")), crumb.get("message")
+    if crumb.get("category") == "child_process":
+        subject = as_text(data.get("spawnfile"))
+    elif not message or crumb.get("type") == "http":
+        method = data.get("method") or data.get("http.request.method") or data.get("http.method")
+        address = as_long_text(data.get("url") or data.get("url.full")).partition("?")[0]
+        status = data.get("status_code") or data.get("http.response.status_code")
+        subject = " ".join(filter(None, (as_text(method), address, as_text(status))))
+    else:
+        return message
+    return f"{subject} ({as_long_text(message)})" if subject and message else subject or message
 
 
 def _read_time(value: object) -> float | str | None:
@@ -503,7 +516,7 @@ def _read_time(value: object) -> float | str | None:
 
 def _format_clock(time: float | str | None) -> str:
     if isinstance(time, str):
-        return time[11:23]
+        return time[11:23].partition(" ")[0]
     try:
         return "" if time is None else datetime.fromtimestamp(time, UTC).strftime("%H:%M:%S.%f")[:12]
     except (ValueError, OverflowError, OSError):

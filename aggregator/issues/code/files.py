@@ -7,6 +7,7 @@ and the source line in the frame has the last word. In doubt there is no answer:
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import takewhile
 from typing import NamedTuple
 
 from aggregator.issues.text.source import find_path
@@ -20,6 +21,7 @@ _PATH_BYTES = 300  # The paths must fit into a decision.
 _CUT_CHARS = 150  # A longer source line may have been cut.
 # Builds drop these directories from the path of a file.
 _SOURCE_ROOTS = frozenset({"src", "lib", "main", "java", "kotlin", "scala"})
+_JVM_FILES = (".java", ".kt", ".scala", ".groovy", ".clj")
 _INSTALLED = frozenset({"site-packages", "dist-packages", "node_modules"})
 # The name of a service and the name of its directory often differ in one of these words.
 _ROLES = frozenset({"api", "app", "backend", "consumer", "cron", "server", "service", "svc", "worker"})
@@ -62,13 +64,43 @@ def find_candidates(frame: Frame, directory: str, paths: Iterable[str]) -> list[
     parts = [part for part in frame.file.replace("\\", "/").split("/") if part not in ("", ".")]
     if not parts or frame.line <= 0:
         return []
-    namesakes = [path for path in paths if path.rpartition("/")[2] == parts[-1]]
-    found = [
-        Candidate(path, _rank(path.split("/"), parts, directory))
-        for path in namesakes
-        if len(path.encode(errors="replace")) <= _PATH_BYTES
+    namesakes = [
+        path
+        for path in paths
+        if path.rpartition("/")[2] == parts[-1] and len(path.encode(errors="replace")) <= _PATH_BYTES
     ]
+    package = _read_package(frame.module, parts[-1])
+    found = _find_in_package(package, directory, namesakes) if package else []
+    if not found:
+        # Kotlin and Scala may keep a file in any directory. In Java's standard layout, it would be another class.
+        if package and parts[-1].endswith(".java"):
+            namesakes = [path for path in namesakes if "src/main/java/" not in path]
+        found = [Candidate(path, _rank(path.split("/"), parts, directory)) for path in namesakes]
     return sorted(found, key=lambda each: each.rank, reverse=True)
+
+
+def _read_package(module: str, file_name: str) -> list[str]:
+    """The package of a class on the JVM, such as `com`, `acme` for `com.acme.Cart$Item`. Other frames have none."""
+    if not file_name.endswith(_JVM_FILES):
+        return []
+    names, stem = module.partition("$")[0].split("."), file_name.rpartition(".")[0]
+    if stem[:1].isupper() and stem in names:
+        return names[: names.index(stem)]
+    return list(takewhile(lambda name: not name[:1].isupper(), names[:-1]))
+
+
+def _find_in_package(package: list[str], directory: str, namesakes: Iterable[str]) -> list[Candidate]:
+    """A package and a file name identify a class in any module, so the service's directory only breaks a tie."""
+    found = list[Candidate]()
+    for path in namesakes:
+        folders = path.split("/")[:-1]
+        root = folders[: -len(package)]
+        # A package of one word could be the end of a longer package.
+        is_whole = len(package) > 1 or _SOURCE_ROOTS.issuperset(root[-1:])
+        if folders[-len(package) :] == package and is_whole:
+            is_in_service = bool(directory) and directory in map(_simplify, root)
+            found.append(Candidate(path, Rank(len(package) + 1, is_in_service, len(package) + 1)))
+    return found
 
 
 def _rank(path: list[str], file: list[str], directory: str) -> Rank:

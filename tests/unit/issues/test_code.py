@@ -105,6 +105,41 @@ def test_directory_of_a_service_may_differ_in_a_word_for_its_role(service, direc
     assert find_directory(service, [f"services/{each}/main.py" for each in directories]) == expected
 
 
+TAX = "src/main/java/org/shop/tax/Rate.java"
+
+
+@pytest.mark.parametrize(
+    ("module", "file", "paths", "expected"),
+    [
+        (
+            "org.shop.tax.Rate",
+            "Rate.java",
+            [f"common/{TAX}", "billing/src/main/java/org/shop/Rate.java"],
+            0,
+        ),
+        ("org.shop.tax.Rate$Table$1", "Rate.java", [f"common/{TAX}"], 0),
+        ("org.shop.tax.Rate.Table", "Rate.java", [TAX], 0),
+        ("org.shop.tax.Helper", "Rate.java", [f"common/{TAX}"], 0),
+        ("org.shop.tax.RateKt.find.1", "Rate.kt", ["common/src/jvmMain/kotlin/org/shop/tax/Rate.kt"], 0),
+        (
+            "org.shop.tax.package$",
+            "package.scala",
+            ["common/src/main/scala-3/org/shop/tax/package.scala"],
+            0,
+        ),
+        ("org.shop.tax.Rate", "Rate.kt", ["billing/src/main/kotlin/Rate.kt"], 0),
+        ("org.shop.tax.Rate", "Rate.java", [f"search/{TAX}", f"billing/{TAX}"], 1),
+        ("org.shop.tax.Rate", "Rate.java", [f"search/{TAX}", f"common/{TAX}"], None),
+        ("tax.Rate", "Rate.java", [f"common/{TAX}"], None),
+        ("io.vendor.Rate", "Rate.java", ["billing/src/main/java/org/shop/billing/Rate.java"], None),
+    ],
+)
+def test_class_of_the_jvm_is_found_by_its_package_in_any_module(module, file, paths, expected):
+    frame = Frame("find", module, file, 2, True)
+    found = choose_line(frame, find_candidates(frame, "billing", paths), {}, may_guess=False)
+    assert (found and paths.index(found.path)) == expected
+
+
 def test_frame_without_source_is_never_linked_to_another_service():
     files = {"services/search/app/main.go": "", "services/billing/pay.go": ""}
     assert find("/app/main.go", files, source="") is None

@@ -50,7 +50,7 @@ def with_check_in(job: ScheduledJob, check_in: CheckIn) -> ScheduledJob:
     new = _with_plan(job, check_in)
     if check_in.result != "started":
         run = JobRun(check_in.at, check_in.result, check_in.seconds, _clean(check_in.machine))
-        new = replace(new, run=run)
+        new = replace(new, run=run, failure=run if run.result == "failed" else job.failure)
     elif not job.is_watched or (new.plan != job.plan and not job.is_late):
         new = replace(new, started=check_in.at)
     return join_jobs(job, new)

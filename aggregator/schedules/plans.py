@@ -17,6 +17,7 @@ LEAST_GRACE = 600  # seconds, unless the user sets one
 EARLY = 600  # A run may start at most this many seconds before its scheduled time.
 PLUS_RUN = "+run"  # after a grace: add the duration of the last run
 LONGEST = 10 * 366 * DAY
+_SAMPLED_RUNS = 32  # The rate of this many runs stands for all later ones.
 # By word: as an interval, and as in a crontab.
 NICKNAMES = {
     "minutely": ("1m", "* * * * *"),
@@ -88,6 +89,19 @@ def expect(plan: Plan, after: int, took: int) -> Expected | str:
         return Expected(at, at + _find_grace(plan, period, took))
     except BadScheduleError as error:
         return str(error)
+
+
+@lru_cache(maxsize=2 * MOST_JOBS)
+def has_fewer_runs(plan: Plan, after: int, runs: int, seconds: int) -> bool:
+    """Whether fewer than `runs` runs fall into the `seconds` that begin with the next run. False without a schedule."""
+    times = [after]
+    for _ in range(min(runs, _SAMPLED_RUNS)):
+        expected = expect(plan, times[-1], 0)
+        if isinstance(expected, str):
+            return False
+        times.append(expected.at)
+    gaps = len(times) - 2
+    return gaps > 0 and (times[-1] - times[1]) * (runs - 1) >= seconds * gaps
 
 
 def _find_grace(plan: Plan, period: int, took: int) -> int:

@@ -56,11 +56,17 @@ class ScheduledJob(msgspec.Struct, frozen=True):
     miss: Miss = Miss()  # the latest
     former: Plan = Plan()  # the schedule before `plan`
     alternated: Seconds = 0  # when the schedule last changed back to the former one
+    failure: JobRun = JobRun()  # the latest run that failed; an earlier release drops this field
 
     @property
     def seen(self) -> int:
         """The next run is expected after this time."""
         return max(self.run.ended, self.started)
+
+    @property
+    def last_failure(self) -> JobRun:
+        """Its `ended` is 0 if no run has failed."""
+        return self.run if self.run.result == "failed" else self.failure
 
     @property
     def latest_plan(self) -> Plan:
@@ -96,4 +102,5 @@ def join_jobs(a: ScheduledJob, b: ScheduledJob) -> ScheduledJob:
         miss=max(a.miss, b.miss),
         former=former,
         alternated=max(a.alternated, b.alternated),
+        failure=max(a.failure, b.failure),
     )

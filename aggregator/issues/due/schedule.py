@@ -24,6 +24,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
 from aggregator.issues.due.allowance import CRITICAL
+from aggregator.issues.due.rare_jobs import find_candidate_groups
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.kinds.choice import find_kind, kind_of
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
@@ -118,6 +119,8 @@ class Schedule:
     def newly_due(self, tick: Tick) -> Slowly[list[tuple[FactKey, Fact]]]:
         """The changed groups that became due. All groups, if a route, threshold or decision has changed."""
         groups = set(tick.changed)
+        if not tick.is_partial:  # The check-in of a failed run may arrive after its error was judged.
+            groups |= find_candidate_groups(self._known, tick.policy)
         if not tick.is_partial and self._judged_by != self._rules(tick):
             groups.update(self._known.ledger.groups())
         return newly_due(self._known, groups, tick.policy, tick.now)

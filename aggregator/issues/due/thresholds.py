@@ -13,6 +13,7 @@ from aggregator import limits
 from aggregator.counts.facets import Excluding, Facet
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import ServiceFilter, Total
+from aggregator.issues.due.rare_jobs import is_from_rare_job
 from aggregator.issues.knowledge import Knowledge, Policy, brief_of, possible_facets
 from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly
@@ -59,11 +60,15 @@ def find_thresholds(
 
     if not is_ruled(signatures, known, services):
         total = yield from add_up(services)
-        return [Threshold(threshold_for(total, policy), total, services)] if total else []
+        return (
+            [Threshold(find_usual_threshold(signatures, total, known, policy), total, services)]
+            if total
+            else []
+        )
     rules = rules_of(known.shared)
     by_settings = Excluding(services, rules.overrides)
     rest = yield from add_up(by_settings)
-    usual = threshold_for(rest, policy) if rest else 0
+    usual = find_usual_threshold(signatures, rest, known, policy) if rest else 0
     facets = possible_facets(signatures, known, services)
     numbers = set(rules.thresholds if facets is None else map(rules.threshold, facets)) - {0}
     if not numbers:
@@ -78,6 +83,14 @@ def find_thresholds(
         if total := (yield from add_up(counts)):
             found.append(Threshold(needed, total, counts, needed != usual))
     return sorted(found, key=lambda each: each.missing)
+
+
+def find_usual_threshold(
+    signatures: Sequence[str], total: Total | Brief, known: Knowledge, policy: Policy
+) -> int:
+    """The threshold without rules. It is 1 for a scheduled job that could never reach the configured one."""
+    configured = threshold_for(total, policy)
+    return 1 if is_from_rare_job(signatures, total, configured, known) else configured
 
 
 def threshold_for(total: Total | Brief, policy: Policy) -> int:

@@ -25,8 +25,8 @@ from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
 from aggregator.issues.due.periods import TOGETHER, total_after
-from aggregator.issues.due.thresholds import find_thresholds
-from aggregator.issues.due.verdict import judge, threshold_for
+from aggregator.issues.due.thresholds import find_thresholds, find_usual_threshold
+from aggregator.issues.due.verdict import judge
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import Knowledge, Policy, completed_at, services_of, signatures_of
 from aggregator.issues.life.endings import last_seen
@@ -173,7 +173,9 @@ class Outages:
                 total = yield from ledger.total(signatures, each.counts)
             # the severity that it had during the outage does not count
             if total and total.count >= (
-                each.needed if each.is_from_rule else threshold_for(total, self._policy)
+                each.needed
+                if each.is_from_rule
+                else find_usual_threshold(signatures, total, self._known, self._policy)
             ):
                 return True
         return False

@@ -11,8 +11,17 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due import schedule
-from aggregator.issues.due.verdict import Verdict, judge, threshold_for
-from aggregator.issues.knowledge import Policy, covering_outage, filed_number, find_issue, services_of
+from aggregator.issues.due.rare_jobs import find_candidate_groups
+from aggregator.issues.due.thresholds import find_usual_threshold
+from aggregator.issues.due.verdict import Verdict, judge
+from aggregator.issues.knowledge import (
+    Policy,
+    covering_outage,
+    filed_number,
+    find_issue,
+    services_of,
+    signatures_of,
+)
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.occurrences.occurrence import read_name
 from aggregator.occurrences.terms import find_ids
@@ -182,7 +191,9 @@ class ErrorIndex(OwnErrors):
         return self._filers.policy
 
     def threshold_of(self, total: Total | Brief, group: str = "", /) -> int:
-        return 1 if is_job(self.known.shared, group) else threshold_for(total, self.policy)
+        if is_job(self.known.shared, group):
+            return 1
+        return find_usual_threshold(signatures_of(group, self.known), total, self.known, self.policy)
 
     def judge(self, group: str) -> Slowly[list[Verdict]]:
         """State and reason of a canonical group, for each repository, the most important first. At least one."""
@@ -220,7 +231,7 @@ class ErrorIndex(OwnErrors):
         return self._may_be_due().union(key.group for key, _ in self.known.shared.facts())
 
     def _may_be_due(self) -> set[str]:
-        """The groups with enough occurrences for the lowest threshold, and those with a decision."""
+        """The groups with enough occurrences for the lowest threshold, with a decision, or of a rare job."""
         policy, state = self.policy, self.known.shared
         lowest = min([policy.threshold, *policy.by_service.values(), *rules_of(state).thresholds])
         groups = self.known.ledger.frequent_groups(
@@ -234,7 +245,7 @@ class ErrorIndex(OwnErrors):
             for each in state.decisions(kinds.JOB.name)
             if each.subject in self.known.ledger.summaries
         )
-        return groups | {OVERFLOW_NAME}
+        return groups | find_candidate_groups(self.known, policy) | {OVERFLOW_NAME}
 
     def _as_part_of_outage(self, group: str, repository: str) -> Verdict:
         """A covered error shows the state of its outage. To judge that for each of its errors would take too long."""

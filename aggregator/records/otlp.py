@@ -74,7 +74,7 @@ def read_exception(event: Map, item: Map, resource: Map, salt: bytes = b"") -> E
         release=as_text(resource.get("service.version")),
         environment=_first(resource, "deployment.environment.name", "deployment.environment"),
         user=hash_user(user, salt),
-        time=_read_time(event.get("timeUnixNano")) or _read_time(event.get("observedTimeUnixNano")),
+        time=read_time(event.get("timeUnixNano")) or read_time(event.get("observedTimeUnixNano")),
         logs=[line for line in logs if line],
         context=_read_context(found, item, resource)
         | drop_empty({"logged": _has_exception(found) and logs[0]}),
@@ -157,7 +157,7 @@ def _read_level(event: Map) -> int:
     return next((_LEVELS[level] for level in levels if level), 0)
 
 
-def _read_time(nanoseconds: object) -> float | None:
+def read_time(nanoseconds: object) -> float | None:
     digits = as_text(nanoseconds)
     return (int(digits) / 1e9 or None) if digits.isdecimal() else None
 

@@ -1,6 +1,5 @@
 """The endpoint for OpenTelemetry (`docs/opentelemetry.md`). It shares its port, key and limits with Sentry's."""
 
-from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import aclosing
 from hashlib import blake2b
@@ -11,15 +10,18 @@ from typing import NamedTuple
 import trio
 from msgspec.structs import replace
 
-from aggregator.records.fields import Map, as_text
+from aggregator import limits
+from aggregator.records.fields import Map
 from aggregator.records.otlp import find_events, read_attributes, read_exception
 from aggregator.records.personal import read_otlp_request
 from aggregator.records.record import BadRecord, ErrorRecord
+from aggregator.records.severity import severity_of
 from node.http_server import BadRequest, Request, Response
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import pack, with_personal
 from node.ingest.envelope import BODY_BYTES, read_pieces
 from node.ingest.otlp_batch import Item, Signal, encode_failure, encode_success, read_batch
+from node.ingest.otlp_echoes import Echoes, hash_exception
 from node.ingest.python_modules import ModuleNames
 from node.ingest.sentry import (
     BUSY,
@@ -41,32 +43,13 @@ SIGNALS: dict[str, Signal | None] = {
     "/v1/metrics": None,
     "/v1development/profiles": None,
 }
-SPANS = 20_000  # with an exception, that are remembered
 WRONG_KEY = f"key is wrong: `aggregator enable --otlp` prints this machine's header. {SHARE_KEY}"
 
 
 class _Found(NamedTuple):
     record: ErrorRecord
     personal: Map
-
-
-class Echoes:
-    """An SDK records one exception in each span that it passes, and perhaps in a log record. It must count once."""
-
-    def __init__(self) -> None:
-        self._first = OrderedDict[int, str]()  # who reported it first, by a hash of span and exception
-
-    def is_echo(self, record: ErrorRecord, item: Map, signal: Signal, user: int) -> bool:
-        """A span ends before its parent, so it arrives first."""
-        trace, span, parent = (as_text(item.get(name)) for name in ("traceId", "spanId", "parentSpanId"))
-        if not span.strip("0"):
-            return False
-        while len(self._first) > SPANS:
-            self._first.popitem(last=False)
-        exception = user, trace, record.service, record.type.rpartition(".")[2], record.message
-        if parent:
-            self._first.setdefault(hash((exception, parent)), "child")
-        return self._first.setdefault(hash((exception, span)), signal) != signal
+    key: int  # see `hash_exception`
 
 
 class SdkReceiver(SentryReceiver):
@@ -143,15 +126,25 @@ class SdkReceiver(SentryReceiver):
                 personal: Map = (
                     read_otlp_request(read_attributes(item.fields)) if self._keeps_requests else {}
                 )
-                is_echo = self._echoes.is_echo(record, item.fields, signal, user)
-                yield number, None if is_echo else _Found(record, personal)
+                key = hash_exception(record, item.fields, user)
+                if is_echo := self._echoes.is_echo(record, item.fields, signal, user):
+                    self._escalate(key, record)
+                yield number, None if is_echo else _Found(record, personal, key)
+
+    def _escalate(self, key: int, echo: ErrorRecord) -> None:
+        """An HTTP client logs a failure as a warning. Only the server's report shows that nobody handled it."""
+        if counted := self._counted.get(key):
+            severity = echo.severity or severity_of(echo)
+            if limits.SEVERITIES.index(severity) > counted.severity:
+                self._batcher.escalate(counted, severity, echo.ended)
 
     async def _count(self, found: _Found, name: str, request: Request) -> BadRecord | None:
-        record, personal = found
+        record, personal, key = found
         stack_trace = await self._modules.complete(record.stack_trace, request.user)
         try:
             packed = pack(replace(record, stack_trace=stack_trace))
-            await self._count_once(name, with_personal(packed, personal), request)
+            if seen := await self._count_once(name, with_personal(packed, personal), request):
+                self._remember_counted(key, seen)
         except BadRecord as error:
             return error
         return None

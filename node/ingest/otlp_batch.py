@@ -176,6 +176,7 @@ def _decode_protobuf(data: bytes, kind: str) -> Map:
             {"timeUnixNano": each.time_unix_nano, "attributes": _list_attributes(each)}
             for each in events
         ]
+        fields["startTimeUnixNano"] = item.start_time_unix_nano
         return {**fields, "name": item.name, "parentSpanId": item.parent_span_id.hex(), "events": listed}
     return {
         **fields,

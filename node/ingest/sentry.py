@@ -272,11 +272,14 @@ class SentryReceiver:
         async with self._compute(request, len(payload)):
             name, record, root = self._read(payload, service, request.user)
         if record and (seen := await self._count_once(name, record, request)):
-            self._counted[root] = seen
-            self._counted.move_to_end(root)
-            if len(self._counted) > RECENT:
-                self._counted.popitem(last=False)
+            self._remember_counted(root, seen)
         return name
+
+    def _remember_counted(self, root: int, seen: Seen) -> None:
+        self._counted[root] = seen
+        self._counted.move_to_end(root)
+        if len(self._counted) > RECENT:
+            self._counted.popitem(last=False)
 
     async def _take_check_in(self, payload: bytes, service: str, request: Request) -> Delivery:
         """Add a check-in to the growing batch, after the error of a failed one."""

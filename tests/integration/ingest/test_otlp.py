@@ -95,6 +95,21 @@ async def test_exception_in_nested_spans_and_in_the_log_counts_once(tmp_path, is
         assert node.counts() == {TITLE: 2}
 
 
+@pytest.mark.long
+@both
+async def test_warning_of_a_client_and_error_of_the_server_are_one_occurrence_of_the_higher_severity(
+    tmp_path, is_json
+):
+    client = exception(**ids(1), eventName="http.client.request.exception", severityNumber=13)
+    server = exception(**ids(3), eventName="http.server.request.exception", severityNumber=17)
+    async with sdk_port(tmp_path) as (node, http, key):
+        for _ in range(2):
+            await export(http, key, "logs", [client, server], is_json)
+            await export(http, key, "traces", [span(2, exception(), parent=4)], is_json)
+            assert node.counts() == {TITLE: 1}
+        await node.until(lambda: node.counting.ledger.severities() == [0, 1, 0, 0])
+
+
 @both
 @pytest.mark.long
 async def test_bad_requests_are_refused_with_a_reason(tmp_path, is_json):

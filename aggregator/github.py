@@ -259,6 +259,7 @@ class Issue(msgspec.Struct, frozen=True):
     closed_at: float  # 0 while open
     closed_by: str = ""  # login; only known if the issue was read by number
     assignees: tuple[str, ...] = ()  # logins
+    has_milestone: bool = False
 
 
 class Comment(NamedTuple):
@@ -494,7 +495,7 @@ class Head(NamedTuple):
 
 
 class IssueEvent(NamedTuple):
-    kind: str  # labeled, cross-referenced, connected, reopened, assigned
+    kind: str  # labeled, cross-referenced, connected, reopened, assigned, milestoned
     id: int
     actor: str
     at: float  # Unix seconds
@@ -510,7 +511,7 @@ class ReadHead(Call[Head], frozen=True):
 
 
 class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
-    """The labels, links, assignees and reopenings that an issue got, the oldest first."""
+    """The labels, milestones, links, assignees and reopenings that an issue got, the oldest first."""
 
     repository: str
     number: int

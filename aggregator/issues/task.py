@@ -17,6 +17,7 @@ if TYPE_CHECKING:  # the command line imports the settings from here, and must s
     from aggregator.records.record import ErrorRecord
 
 OWN_LABEL = "error-aggregator"  # on every issue of ours; the list of issues is filtered by it
+MANUAL_LABEL = "needs-manual-fix"  # The fleet adds it when it cannot fix an error.
 
 
 class Caps(msgspec.Struct, frozen=True):

@@ -42,7 +42,7 @@ from aggregator.state.pull import PullRecord
 from aggregator.state.returns import ReleaseReturn
 from aggregator.state.rules import Rule
 from aggregator.state.standing import Standing
-from aggregator.state.triage import Assigned, Deed, IssueLog, Resolution
+from aggregator.state.triage import Assigned, Deed, IssueLog, Labelled, Resolution
 
 MACHINE_CHARS = 64  # of a host name: what Linux allows
 
@@ -101,6 +101,8 @@ FIRST_SEEN = Declared(
 RETURNS = Declared("returns", OF_GROUP, list[ReleaseReturn])
 # the assignees of its issue, written by the filer
 ASSIGNEES = Declared("assignees", OF_ISSUE, Assigned)
+# the labels that the filer gave its new issue, if it used a person's account
+LABELS = Declared("labels", OF_ISSUE, Labelled)
 # the failing line, its last changes and its owners, written by the filer
 PROVENANCE = Declared("provenance", OF_ISSUE, Provenance)
 # group, peer id: the last commands that this node carried out

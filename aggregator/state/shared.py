@@ -97,7 +97,10 @@ class SharedState:
         self._replace(decision.kind, decision.subject, decision)
         for listener in self._listeners:
             listener(decision)
-        self._changed.update(decision.subject.split(" "))  # some subjects name two groups
+        if (
+            decision.kind != kinds.LABELS.name
+        ):  # This record gives the filer no reason to update an issue.
+            self._changed.update(decision.subject.split(" "))  # some subjects name two groups
         return True
 
     def remove_decision(self, decision: Decision) -> None:

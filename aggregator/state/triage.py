@@ -55,6 +55,11 @@ class Assigned(msgspec.Struct, frozen=True):
     logins: tuple[str, ...]
 
 
+class Labelled(msgspec.Struct, frozen=True):
+    number: int
+    labels: tuple[str, ...]
+
+
 def name_person(by: str, machine: str) -> str:
     """Such as `by ann on web-1`. Empty if neither is known."""
     return " ".join(filter(None, (by and f"by {by}", machine and f"on {machine}")))

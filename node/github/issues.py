@@ -136,6 +136,7 @@ class WireIssue(msgspec.Struct, frozen=True):
     pull_request: Any = None  # present: it is one
     repository_url: str = ""
     assignees: tuple[WireUser | None, ...] | None = None
+    milestone: Any = None
 
     @property
     def repository(self) -> str:
@@ -165,6 +166,7 @@ def issue_of(wire: WireIssue, repository: str) -> Issue:
         closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
         closed_by=_login(wire.closed_by),
         assignees=tuple(user.login for user in wire.assignees or () if user),
+        has_milestone=wire.milestone is not None,
     )
 
 

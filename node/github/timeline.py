@@ -1,4 +1,4 @@
-"""Who labelled, assigned or reopened an issue, and the pull requests that refer to it."""
+"""Who labelled, assigned or reopened an issue or set its milestone, and the pull requests that refer to it."""
 
 from datetime import datetime
 from functools import partial
@@ -51,7 +51,7 @@ def read_events(repository: str, text: str) -> list[IssueEvent]:
             events.append(event._replace(assignee=wire.assignee.login if wire.assignee else ""))
         elif source and source.repository.lower() == repository.lower():
             events.append(event._replace(source=source.number))
-        elif wire.event in ("connected", "reopened"):
+        elif wire.event in ("connected", "reopened", "milestoned"):
             events.append(event)
     return events
 

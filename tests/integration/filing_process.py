@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from aggregator.counts.tally import Total
-from aggregator.github import Call, Compute, Elapsed, ReadSample, SaveFact
+from aggregator.github import Call, Compute, Elapsed, ReadSample, SaveDecision, SaveFact
 from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.task import Caps, FilingSettings, FilingTask, Outcome, RetryState
@@ -44,6 +44,8 @@ class Process:
             case SaveFact(key=key, fact=fact):
                 if fact.state is IssueState.FILED:
                     self.numbers[key.group] = fact.number
+                return None
+            case SaveDecision():
                 return None
             case _:
                 return await self.github.perform(call)

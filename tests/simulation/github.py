@@ -220,6 +220,17 @@ class VirtualGitHub:
         stored = self._there(self.repository, number)
         stored.issue = msgspec.structs.replace(stored.issue, labels=labels)
 
+    def add_labels(self, number: int, *labels: str, by: str = "maintainer") -> None:
+        stored = self._there(self.repository, number)
+        new = [each for each in dict.fromkeys(labels) if each not in stored.issue.labels]
+        stored.events += [IssueEvent("labeled", 0, by, self.world.now, each) for each in new]
+        self.label(number, *stored.issue.labels, *new)
+
+    def set_milestone(self, number: int, by: str = "maintainer") -> None:
+        stored = self.issues[number]
+        stored.events.append(IssueEvent("milestoned", 0, by, self.world.now))
+        stored.issue = msgspec.structs.replace(stored.issue, has_milestone=True)
+
     def transfer(self, number: int, repository: str, new: int) -> None:
         """A person transfers an issue to another repository."""
         stored = self.issues.pop(number)

@@ -19,16 +19,18 @@ from aggregator.github import (
     save_decision,
 )
 from aggregator.issues.creating.consent import may_assign
+from aggregator.issues.life.closings import is_app
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.task import Outcome
 from aggregator.issues.text import render
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import kinds
-from aggregator.state.triage import Assigned
+from aggregator.state.triage import Assigned, Labelled
 from aggregator.text import exact_span
 
 TRIES = 5
 PAUSE = 120.0  # seconds between them
+_RECORDED_LABELS = 16  # The labels must fit into a decision.
 
 Names = tuple[str, ...]
 
@@ -54,6 +56,10 @@ def list_owners(work: Work, issue: Issue) -> Names:
 
 def begin_additions(work: Work, issue: Issue) -> Steps[None]:
     work.retry.unfinished, work.retry.tries_left = issue, TRIES
+    if not is_app(issue.author):  # GitHub cannot tell our labels from those of the token's owner.
+        labels = render.labels(work.task.bundle, work.settings)[:_RECORDED_LABELS]
+        value = Labelled(issue.number, labels)
+        yield from save_decision(kinds.LABELS, work.task.group, issue.repository, value=value)
     yield from continue_additions(work)
 
 

@@ -12,7 +12,7 @@ were changed in the last hour. Any other update of that line removes the stage, 
 Every release treats a closing with the label `stale` as automatic, and reopens the issue at the next occurrence.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -40,14 +40,14 @@ from aggregator.issues.life.closings import Case, is_app
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.review import draw, may_edit, review_issue
-from aggregator.issues.life.stale import STALE_LABEL
+from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.life.turns import change_issue
 from aggregator.issues.listing import comment_once
-from aggregator.issues.task import FilingSettings
+from aggregator.issues.task import MANUAL_LABEL, OWN_LABEL, FilingSettings
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.quiet_text import describe_quiet_closing, with_quiet_line
 from aggregator.issues.text.render import IssueStatus, read_status
-from aggregator.issues.triage.lookups import find_log, find_recorded_provenance
+from aggregator.issues.triage.lookups import find_log, find_own_labels, find_recorded_provenance
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import rules_of
@@ -55,6 +55,7 @@ from aggregator.state.lookups import rules_of
 PER_HOUR = 10  # edits and closings in one repository
 NOTICE = 7 * DAY  # seconds from the announcement to the closing
 PATIENCE = 15.0  # seconds of one run, so that a critical error does not wait long for its issue
+_LABELLING = 60  # seconds in which the filer usually labels a new issue
 
 
 class _Step(NamedTuple):
@@ -185,7 +186,7 @@ def _close(case: Case, issue: Issue, body: str, status: IssueStatus) -> Steps[No
 
 
 def _has_attention(case: Case, issue: Issue) -> Steps[bool]:
-    """Whether a person has commented or assigned somebody, or anybody has reopened the issue.
+    """Whether a person has commented, assigned somebody or set a label or milestone, or anybody has reopened the issue.
 
     The fleet may use the account of a person, so the author of a comment does not tell whose it is. Its marker does.
     """
@@ -196,10 +197,42 @@ def _has_attention(case: Case, issue: Issue) -> Steps[bool]:
     ):
         return True
     events = yield from ask(ReadTimeline(issue.repository, issue.number))
+    if _has_milestone_from_person(issue, events) or _has_label_from_person(case, issue, events):
+        return True
     return any(
         each.kind == "reopened" or (each.kind == "assigned" and not _is_automatic(case, issue, each))
         for each in events
     )
+
+
+def _has_milestone_from_person(issue: Issue, events: Sequence[IssueEvent]) -> bool:
+    actors = [each.actor for each in events if each.kind == "milestoned"]
+    return issue.has_milestone and not (actors and is_app(actors[-1]))
+
+
+def _has_label_from_person(case: Case, issue: Issue, events: Sequence[IssueEvent]) -> bool:
+    """Only present labels count. A label such as `stale` never does, because it asks for the closing."""
+    ignored = map(str.lower, (OWN_LABEL, MANUAL_LABEL, *stale_labels(issue)))
+    present = set(map(str.lower, issue.labels)).difference(ignored)
+    latest = {each.label.lower(): each for each in events if each.kind == "labeled"}
+    return any(
+        label in present and not _is_automatic_label(case, issue, each) for label, each in latest.items()
+    )
+
+
+def _is_automatic_label(case: Case, issue: Issue, labelling: IssueEvent) -> bool:
+    if is_app(labelling.actor):
+        return True
+    if not _may_be_from_filer(case, issue, labelling):
+        return False
+    if own := find_own_labels(case.filed.shared, case.group, case.filed.repository):
+        return labelling.label.lower() in map(str.lower, own.labels)
+    # An earlier release created the issue, or the filer lost GitHub's answer. Only the time can tell.
+    return labelling.at - issue.created_at < _LABELLING
+
+
+def _may_be_from_filer(case: Case, issue: Issue, event: IssueEvent) -> bool:
+    return event.actor in (issue.author, case.settings.login) and event.at - issue.created_at < HOUR
 
 
 def _is_automatic(case: Case, issue: Issue, assignment: IssueEvent) -> bool:
@@ -209,8 +242,5 @@ def _is_automatic(case: Case, issue: Issue, assignment: IssueEvent) -> bool:
     shared = case.filed.shared
     named = [login for rule in rules_of(shared).all for login in rule.assignees]
     named += find_recorded_provenance(shared, case.group, case.filed.repository).owners
-    return (
-        assignment.actor in (issue.author, case.settings.login)
-        and assignment.at - issue.created_at < HOUR
-        and assignment.assignee.lower() in map(str.lower, named)
-    )
+    is_named = assignment.assignee.lower() in map(str.lower, named)
+    return is_named and _may_be_from_filer(case, issue, assignment)

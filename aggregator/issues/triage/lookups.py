@@ -11,10 +11,10 @@ from aggregator.state import FactKey, SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.declaration import Declared
 from aggregator.state.provenance import Provenance
-from aggregator.state.triage import DETAIL_BYTES, Assigned, Deed, IssueLog, Resolution
+from aggregator.state.triage import DETAIL_BYTES, Assigned, Deed, IssueLog, Labelled, Resolution
 from aggregator.text import truncate
 
-Numbered = TypeVar("Numbered", bound=IssueLog | Assigned)
+Numbered = TypeVar("Numbered", bound=IssueLog | Assigned | Labelled)
 
 
 def find_resolution(shared: SharedState, group: str, repository: str) -> Resolution | None:
@@ -40,6 +40,10 @@ def find_log(shared: SharedState, group: str, repository: str) -> IssueLog:
 def find_assignees(shared: SharedState, group: str, repository: str) -> list[str]:
     found = next(_about_issue(shared, kinds.ASSIGNEES, group, repository), None)
     return list(found.logins) if found else []
+
+
+def find_own_labels(shared: SharedState, group: str, repository: str) -> Labelled | None:
+    return next(_about_issue(shared, kinds.LABELS, group, repository), None)
 
 
 def find_recorded_provenance(shared: SharedState, group: str, repository: str) -> Provenance:

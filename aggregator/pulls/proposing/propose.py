@@ -25,7 +25,7 @@ from aggregator.github import (
 )
 from aggregator.issues.creating.create import claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once, read_open
-from aggregator.issues.task import FilingSettings, FilingTask, RetryState
+from aggregator.issues.task import MANUAL_LABEL, FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import (
     CreatePull,
     ListFiles,
@@ -62,7 +62,7 @@ from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, kinds
 from aggregator.text import brief, code_span, fenced, plain, prose, truncate, word
 
-MANUAL = "needs-manual-fix"  # label
+MANUAL = MANUAL_LABEL
 NO_FIXER = "no fixer is certain of the cause"
 UNFIT = "the fixer cannot repair it: "  # begins the reason of a fixer that knows this kind of error
 CHECKING = "a fix is being checked in the sandbox"

@@ -1,5 +1,6 @@
 """The issue of an error that has stopped says so, announces its closing, and closes."""
 
+import json
 import re
 from collections import Counter
 from contextlib import nullcontext
@@ -20,6 +21,8 @@ from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.rules import Rule
 from node.config.values import QuietDays
+from node.github.issues import read_issues
+from node.github.timeline import read_events
 from tests.fleet.shop import count_in
 from tests.simulation import checks
 from tests.simulation.github import WRITES, Faults, VirtualGitHub
@@ -147,6 +150,10 @@ REASONS = {
     "forged marker": lambda desk: comment(desk, event_marker(b"other", "x"), "operator"),
     "assignment": lambda desk: desk.github.assign(1, ["olaf"]),
     "assignment from our account": lambda desk: desk.github.assign(1, ["operator"], "operator"),
+    "label": lambda desk: desk.github.add_labels(1, "keep-open"),
+    "label that mentions staleness": lambda desk: desk.github.add_labels(1, "never-stale"),
+    "milestone": lambda desk: desk.github.set_milestone(1),
+    "milestone from our account": lambda desk: desk.github.set_milestone(1, "operator"),
     "reopening": reopen,
     "mute": lambda desk: desk.rule("mute", name(1), FOREVER),
     "pull request": lambda desk: decide(
@@ -190,6 +197,44 @@ def test_comments_and_assignments_of_the_fleet_and_of_apps_do_not_keep_it_open(d
     comment(desk, "Linked to a ticket.", "tracker[bot]")
     close(desk)
     assert not issue(desk).open
+
+
+def test_labels_of_apps_of_stale_bots_and_removed_labels_do_not_keep_it_open(desk):
+    desk.github.add_labels(1, "needs-triage", by="triage[bot]")
+    desk.github.set_milestone(1, "triage[bot]")
+    desk.github.add_labels(1, "no-recent-activity", "needs-manual-fix", "keep-open", by="operator")
+    desk.github.label(1, *issue(desk).labels[:-1])
+    close(desk)
+    assert not issue(desk).open
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("is_recorded", "label", "seconds", "stays_open"),
+    [
+        (True, "team:pay", 600, False),
+        (True, "security", 0, True),
+        (True, "team:pay", DAY, True),
+        (False, "team:pay", 5, False),
+        (False, "security", 600, True),
+    ],
+)
+def test_own_labels_differ_from_those_of_the_person_whose_token_the_fleet_uses(
+    monkeypatch, is_recorded, label, seconds, stays_open
+):
+    monkeypatch.setattr("tests.simulation.github.BOT", "operator")
+    desk = Desk(github(), login="operator", labels=("bug", "Team:Pay"))
+    desk.see()
+    desk.tick()
+    if not is_recorded:
+        decide(desk, kinds.LABELS, name(1), APP, value=None)
+    desk.settings = replace(desk.settings, labels=())
+    desk.github.label(1, "error-aggregator")
+    desk.github.add_labels(1, "bug", by="operator")
+    desk.world.now += seconds
+    desk.github.add_labels(1, label, by="operator")
+    close(desk)
+    assert issue(desk).open is stays_open
 
 
 def test_person_who_reopens_it_has_the_last_word(desk):
@@ -358,3 +403,12 @@ def test_500_quiet_issues_close_at_ten_an_hour_and_new_issues_do_not_wait():
     )
     assert [each.number for each in desk.github.open_issues()] == [501]
     assert Counter(len(each.comments) for each in desk.github.issues.values()) == {1: 500, 0: 1}
+
+
+def test_milestone_and_its_author_are_read_from_the_answers_of_github():
+    fields = {"id": 7, "number": 1, "title": "", "state": "open", "created_at": "2027-01-15T08:00:00Z"}
+    page = json.dumps([{**fields, "milestone": each} for each in ({"title": "2.0"}, None)])
+    assert [each.has_milestone for each in read_issues(APP, page, pulls=False)] == [True, False]
+    timeline = [{"event": "milestoned", "actor": {"login": "mara"}, "milestone": {"title": "2.0"}}]
+    (event,) = read_events(APP, json.dumps(timeline))
+    assert (event.kind, event.actor) == ("milestoned", "mara")

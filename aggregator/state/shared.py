@@ -97,9 +97,8 @@ class SharedState:
         self._replace(decision.kind, decision.subject, decision)
         for listener in self._listeners:
             listener(decision)
-        if (
-            decision.kind != kinds.LABELS.name
-        ):  # This record gives the filer no reason to update an issue.
+        # The record of our own labels gives the filer no reason to update an issue.
+        if decision.kind != kinds.LABELS.name:
             self._changed.update(decision.subject.split(" "))  # some subjects name two groups
         return True
 

@@ -1,14 +1,15 @@
 """GitHub as this node can use it: its token, its requests, and the repositories in which it can file.
 
 The token is looked for at the start and at each reload. A new one counts for everything that begins from then on. A run
-of filing that is under way ends with the old one, because its claims name that login. If the token is the same, its
-client stays, and with it what GitHub said about rate limits.
+of filing that is under way ends with the old one, because its claims name that login. If the token is the same, the
+node keeps obeying the rate limits that GitHub has named.
 
 A node does not ask GitHub in advance whether it may file. If a run fails because of the token or the repository, the
 node stands back for a while, so that the next candidate files.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -30,7 +31,7 @@ from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
 from node.github.handlers import CLAIMED, HANDLERS, OPTIONAL, POLLS, SLOW_POLLS
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session
-from node.github.token import App, GitHubToken, TokenError, find_token
+from node.github.token import App, GitHubToken, TokenError, TokenKind, find_token
 
 log = structlog.get_logger("github")
 
@@ -106,13 +107,22 @@ class GitHub(Session):
         return await read_history(self._polls, repository, sha, path)
 
     async def login(self) -> str:
-        """The account of the token; for an app, its name with `[bot]`. Raises NotSent and Rejected."""
+        """The account of the token; for an app, its name with `[bot]`. Raises NotSent and Rejected.
 
-        def read(g: Github) -> str:  # by GraphQL, because `GET /user` refuses apps
+        REST comes first, because a person's other tools may have used up GraphQL's quota. But it refuses apps.
+        """
+
+        def read_user(g: Github) -> str:
+            return msgspec.convert(get(g, "/user")["login"], str)
+
+        def read_viewer(g: Github) -> str:
             _, answer = g.requester.graphql_query("query { viewer { login } }", {})
             return msgspec.convert(answer["data"]["viewer"]["login"], str)
 
-        return await self.client.read(read, resource="graphql")
+        if self.client.token.kind not in (TokenKind.APP, TokenKind.INSTALLATION):
+            with suppress(Rejected):  # An app's token may have an unknown prefix.
+                return await self.client.read(read_user)
+        return await self.client.read(read_viewer, resource="graphql")
 
     # The questions of `doctor`. All raise NotSent and Rejected.
 
@@ -211,8 +221,9 @@ class GitHubAccess:
         client_key = (token, config.github.api_url, config.github.write_interval)
         if client_key == self._client_key:
             return False
-        if self.github:
-            self.github.client.close()  # a run that is under way opens another connection
+        former = self.github
+        if former:
+            former.client.close()  # a run that is under way opens another connection
         self._client_key = client_key
         self.token = token
         self.login = ""
@@ -221,6 +232,8 @@ class GitHubAccess:
             client = GitHubClient(
                 token, self._clock, config.github.api_url, config.github.write_interval, self.statistics
             )
+            if former:
+                client.share_limits(former.client)
             self.github = GitHub(
                 client,
                 self._clock,

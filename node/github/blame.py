@@ -12,7 +12,8 @@ from aggregator.github import Call, NotSent
 from aggregator.issues.code.calls import CompareCommits, GitObject, ReadBlame, ReadObjects
 from aggregator.reason import Reason
 from aggregator.state.provenance import LastChange
-from node.github.client import get, send
+from node.github.client import get
+from node.github.errors import GRAPHQL_ERROR
 from node.github.repository import Session
 
 T = TypeVar("T")
@@ -135,10 +136,11 @@ async def _query(
 
     def read(g: Github) -> T:
         # PyGithub's own method refuses a partial answer, which a token without access to pull requests gets.
-        answer = send(g, "POST", g.requester.graphql_url, {"query": query, "variables": variables})
+        request = {"query": query, "variables": variables}
+        headers, answer = g.requester.requestJsonAndCheck("POST", g.requester.graphql_url, input=request)
         data: dict[str, Any] = answer.get("data") or {}
         if not data.get("repository"):
-            raise g.requester.createException(400, {}, answer)
+            raise g.requester.createException(GRAPHQL_ERROR, headers, answer)
         return convert(data["repository"])
 
     return await _read_in_time(session, call, repository.url, read, "graphql")

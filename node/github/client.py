@@ -16,7 +16,7 @@ a POST if a connection breaks or cannot be made. `ReadsOnly` refuses before that
 A `Lane` is a further connection with its own queue, for reads that filing must not wait for.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -66,6 +66,13 @@ class GitHubStatistics:
     failures: Counter[str] = field(default_factory=Counter[str])  # by kind: not_sent, unsure, rejected
     # remaining calls, and limit
     limits: dict[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
+
+
+@dataclass
+class _RateLimit:
+    until: float = 0.0  # elapsed time at which it ends
+    in_a_row: int = 0  # limits since the last successful call
+    text: str = ""  # GitHub's own words
 
 
 class ReadsOnly(GithubRetry):
@@ -130,15 +137,18 @@ class GitHubClient:
         self._lanes: list[Lane] = []
         self._turn = anyio.Lock()  # first come, first served
         self._limiter = anyio.CapacityLimiter(1)
-        # Rate limits, by resource: the elapsed time at which each ends, and how many there were in a row.
-        self._limited_until: dict[str, float] = {}
-        self._limits_in_a_row = Counter[str]()
+        self._limits = defaultdict[str, _RateLimit](_RateLimit)  # by resource
+
+    def share_limits(self, other: "GitHubClient") -> None:
+        """Obey the same rate limits as `other`, if it has the same token and server."""
+        if (self.token, self._base_url) == (other.token, other._base_url):
+            self._limits = other._limits
 
     async def read(self, ask: Callable[[Github], T], *, resource: str = "core") -> T:
         """Carry out one request that is safe to repeat. Raises NotSent and Rejected."""
         return await self._call(ask, resource, write=False)
 
-    async def write(self, action: str, act: Callable[[Github], T]) -> T:
+    async def write(self, action: str, act: Callable[[Github], T], *, resource: str = "core") -> T:
         """Carry out one write, once. Raises NotSent, Unsure and Rejected. `action`: for the statistics."""
         if self.token.app is not None:
             # if this fails, the write was surely not sent
@@ -146,7 +156,7 @@ class GitHubClient:
         try:
             # cancels only the wait for a turn: a write under way is waited for
             with anyio.move_on_after(START):
-                answer = await self._call(act, "core", write=True)
+                answer = await self._call(act, resource, write=True)
                 won = answer is not False  # a claim that another process has made
                 self.statistics.writes[action, "done" if won else Reason.CLAIMED_BY_OTHER.name] += 1
                 return answer
@@ -185,13 +195,13 @@ class GitHubClient:
             if failure.reason is Reason.BAD_CREDENTIALS:
                 self._main.is_refused = True
             if failure.reason is Reason.RATE_LIMITED and failure is not error:
-                failure.retry_after = self._begin_limit(resource, failure.retry_after)
+                failure.retry_after = self._begin_limit(resource, failure)
             raise failure from None  # the original holds the request with its headers
         finally:
             remaining, limit = self._github.requester.rate_limiting
             if limit >= 0:
                 self.statistics.limits[resource] = remaining, limit
-        self._limits_in_a_row.pop(resource, None)
+        self._limits[resource].in_a_row = 0
         self._main.is_refused = False
         return answer
 
@@ -203,20 +213,21 @@ class GitHubClient:
             )
 
     def _check_limit(self, resource: str) -> None:
-        wait = self._limited_until.get(resource, 0.0) - self._clock.elapsed()
+        limit = self._limits[resource]
+        wait = limit.until - self._clock.elapsed()
         if wait > 0:
-            raise NotSent(Reason.RATE_LIMITED, "the rate limit has not been reset yet", wait)
+            raise NotSent(Reason.RATE_LIMITED, limit.text, wait)
 
-    def _begin_limit(self, resource: str, asked: float) -> float:
+    def _begin_limit(self, resource: str, failure: Failure) -> float:
         """Returns the seconds to wait. A limit that several lanes meet at once counts once."""
-        now = self._clock.elapsed()
-        left = self._limited_until.get(resource, 0.0) - now
+        limit, now = self._limits[resource], self._clock.elapsed()
+        asked, left = failure.retry_after, limit.until - now
         if left <= 0:
-            asked *= 2 ** min(self._limits_in_a_row[resource], DOUBLINGS)
-            self._limits_in_a_row[resource] += 1
+            asked *= 2 ** min(limit.in_a_row, DOUBLINGS)
+            limit.in_a_row += 1
         wait = min(max(asked, left), LONGEST_WAIT)
-        self._limited_until[resource] = now + wait
-        self.statistics.limited_until = max(self._limited_until.values())
+        limit.until, limit.text = now + wait, failure.text
+        self.statistics.limited_until = max(each.until for each in self._limits.values())
         return wait
 
 
@@ -228,7 +239,7 @@ class Lane(GitHubClient):
 
     def __init__(self, main: GitHubClient) -> None:
         super().__init__(main.token, main._clock, main._base_url, main._write_interval, main.statistics)
-        self._limited_until, self._limits_in_a_row = main._limited_until, main._limits_in_a_row
+        self.share_limits(main)
         self._retry.total = 0
         self._main = main
         main._lanes.append(self)

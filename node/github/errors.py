@@ -8,6 +8,8 @@ the other mistake makes a second issue.
     lost on the way, 5xx, unreadable    read: NotSent      write: Unsure
     rate limit, 401, redirect           NotSent
     any other 4xx                       Rejected, with the reason that fits
+
+GraphQL reports its errors with status 200, even a rate limit. PyGithub raises them with status 400.
 """
 
 import ssl
@@ -28,6 +30,7 @@ LONGEST_TEXT = 400  # characters of GitHub's message that are kept
 LIMIT_WAIT = 60.0  # seconds to wait if a rate limit does not say how long; GitHub asks for at least this
 LONGEST_WAIT = 3700.0  # seconds; the primary limit is reset every hour
 EMPTY = "git repository is empty"
+GRAPHQL_ERROR = 400  # PyGithub's status for a GraphQL answer with errors
 
 NEVER_LEFT = (
     urllib3.exceptions.ConnectTimeoutError,  # also a refused connection and an unknown host
@@ -130,6 +133,8 @@ def _read_answer(error: GithubException, write: bool, now: float) -> Failure:
     headers = {name.lower(): str(value) for name, value in (error.headers or {}).items()}
     if status in (403, 422, 429) and _is_rate_limit(status, message, headers):
         return NotSent(Reason.RATE_LIMITED, text, _wait(headers, now))
+    if status == GRAPHQL_ERROR and _is_graphql_limit(error, message):
+        return NotSent(Reason.RATE_LIMITED, _clean(_message(error)), _wait(headers, now))
     if status == 401:
         return NotSent(Reason.BAD_CREDENTIALS, text)
     if status >= 500 or status in (0, 408) or (status == 409 and EMPTY not in message):
@@ -159,6 +164,12 @@ def _is_rate_limit(status: int, message: str, headers: Mapping[str, str]) -> boo
     return status == 403 and ("retry-after" in headers or headers.get("x-ratelimit-remaining") == "0")
 
 
+def _is_graphql_limit(error: GithubException, message: str) -> bool:
+    """GitHub uses both `RATE_LIMIT` and `RATE_LIMITED`, and documents no type for a secondary limit."""
+    types = [str(each.get("type")) for each in _list_details(error) if isinstance(each, dict)]
+    return any(each.startswith("RATE_LIMIT") for each in types) or "secondary rate limit" in message
+
+
 def date_of(headers: Mapping[str, Any], default: float = 0.0) -> float:
     """The time of an answer on GitHub's clock, in Unix seconds."""
     try:
@@ -186,20 +197,22 @@ def _message(error: GithubException) -> str:
     if not isinstance(answer, dict):
         return str(answer or error.message or "")
     data = cast("dict[str, Any]", answer)
-    details = data.get("errors")
-    parts = [str(data.get("message") or error.message or "")]
-    for detail in cast("list[Any]", details) if isinstance(details, list) else ():
-        parts.append(_detail(detail))
-    return "; ".join(parts)
+    parts = [str(data.get("message") or error.message or ""), *map(_detail, _list_details(error))]
+    return "; ".join(filter(None, parts))
 
 
-def _detail(detail: Any) -> str:
+def _list_details(error: GithubException) -> list[dict[str, Any] | str]:
+    answer: Any = error.data
+    details = cast("dict[str, Any]", answer).get("errors") if isinstance(answer, dict) else None
+    return cast("list[Any]", details) if isinstance(details, list) else []
+
+
+def _detail(detail: dict[str, Any] | str) -> str:
     if not isinstance(detail, dict):
         return str(detail)
-    fields = cast("dict[str, Any]", detail)
     return str(
-        fields.get("message")
-        or " ".join(str(fields.get(name, "")) for name in ("resource", "field", "code"))
+        detail.get("message")
+        or " ".join(str(detail.get(name, "")) for name in ("resource", "field", "code"))
     )
 
 

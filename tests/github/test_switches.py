@@ -166,6 +166,15 @@ def test_rte_04_search_and_graphql_have_their_own_buckets(hub: Hub):
     assert (found.status_code, found.headers["x-ratelimit-resource"]) == (200, "graphql")
 
 
+@pytest.mark.long
+def test_graphql_reports_its_rate_limit_with_status_200(hub: Hub):
+    hub.fault("RTE-01", path="/graphql")
+    answer = hub.post("/graphql", {"query": "{ viewer { login } }"})
+    assert (answer.status_code, answer.headers["x-ratelimit-remaining"]) == (200, "0")
+    assert [each["type"] for each in answer.json()["errors"]] == ["RATE_LIMIT"]
+    assert "data" not in answer.json()
+
+
 def test_sta_01_disabled_issues_and_deleted_ones_are_410(hub: Hub):
     number = hub.issue()["number"]
     hub.fault("STA-01")

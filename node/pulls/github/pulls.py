@@ -258,7 +258,7 @@ async def mark_ready(session: Session, call: MarkReady) -> None:
             "pullRequest { isDraft }",
         )
 
-    await session.client.write("mark ready for review", mark)
+    await session.client.write("mark ready for review", mark, resource="graphql")
 
 
 async def request_review(session: Session, call: RequestReview) -> None:

@@ -7,7 +7,7 @@ from tests.github.model.users import at_least
 from tests.github.wire.auth import account_of
 from tests.github.wire.call import Call
 from tests.github.wire.limits import CONTENT_PER_HOUR, CONTENT_PER_MINUTE, creates_content, resource_of
-from tests.github.wire.problem import Problem, not_found, unauthenticated
+from tests.github.wire.problem import GraphQLLimit, Problem, not_found, unauthenticated
 from tests.github.wire.routing import NAMED, NUMBERED, Route
 
 SECONDARY = "You have exceeded a secondary rate limit. Please wait a few minutes before you try again."
@@ -42,6 +42,8 @@ def primary(call: Call, status: int, limit: int, reset: float) -> Problem:
     who = f"user ID {call.token.user.id}" if call.token else "127.0.0.1"
     values = {"remaining": 0, "used": limit, "reset": int(reset)}
     headers = {f"x-ratelimit-{name}": str(value) for name, value in values.items()}
+    if resource_of(call.path) == "graphql":
+        return GraphQLLimit(200, f"API rate limit already exceeded for {who}.", headers=headers)
     return Problem(status, f"API rate limit exceeded for {who}.", headers=headers)
 
 

@@ -36,6 +36,15 @@ class Problem(Exception):
         }
 
 
+class GraphQLLimit(Problem):
+    """GraphQL reports its primary rate limit as an error in an ordinary answer."""
+
+    def body(self) -> dict[str, Any]:
+        return {
+            "errors": [{"type": "RATE_LIMIT", "code": "graphql_rate_limit", "message": self.message}]
+        }
+
+
 def not_found() -> Problem:
     """This is also the answer to users who may not know that the thing exists."""
     return Problem(404, "Not Found")

@@ -87,6 +87,11 @@ LIMITS: list[tuple[GithubException, float]] = [
     (refusal(403, SECONDARY, Retry_After="999999"), 3700.0),
     (refusal(403, SECONDARY, Retry_After="soon"), 60.0),
     (refusal(422, "Validation Failed", {"message": "was submitted too quickly"}), 60.0),
+    # PyGithub raises the errors of GraphQL with status 400.
+    (refusal(400, "", {"type": "RATE_LIMIT", "message": "Not now."}, **RESET_IN_90), 91.0),
+    (refusal(400, "", {"type": "FORBIDDEN"}, {"type": "RATE_LIMITED"}, **RESET_IN_90), 91.0),
+    (refusal(400, "", {"type": "RATE_LIMITED"}, X_RateLimit_Remaining="4"), 60.0),
+    (refusal(400, "", {"message": SECONDARY}, Retry_After="17"), 17.0),
 ]
 
 
@@ -117,6 +122,7 @@ REFUSALS: list[tuple[Exception, type[Failure], Reason]] = [
     (refusal(410, "This issue was deleted"), Rejected, Reason.GONE),
     (refusal(409, "Git Repository is empty."), Rejected, Reason.CLAIM_REFUSED),
     (refusal(400, "Problems parsing JSON"), Rejected, Reason.REJECTED),
+    (refusal(400, "", {"type": "NOT_FOUND"}, "no object", **RESET_IN_90), Rejected, Reason.REJECTED),
     (
         refusal(422, "Validation Failed", {"resource": "Issue", "field": "title"}),
         Rejected,

@@ -217,6 +217,10 @@ class Rejected(Failure):
     """Understood and refused."""
 
 
+class LabelRejected(Rejected):
+    """GitHub refused a new issue because of one of its labels, such as an archived one."""
+
+
 class Call(msgspec.Struct, Generic[T], frozen=True):
     """Base of all calls; `T` is the type of the answer."""
 
@@ -379,7 +383,7 @@ class AdvanceClaim(Call[Claim | None], frozen=True):
 
 
 class CreateIssue(Call[Issue], frozen=True):
-    """POST once. Nothing on the way may repeat it."""
+    """POST once. Nothing on the way may repeat it. Also raises `LabelRejected`."""
 
     action = "create issue"
     repository: str

@@ -22,7 +22,7 @@ import requests
 import urllib3.exceptions
 from github import GithubException
 
-from aggregator.github import Failure, NotSent, Rejected, Unsure
+from aggregator.github import Failure, LabelRejected, NotSent, Rejected, Unsure
 from aggregator.reason import Reason
 from aggregator.redact import redact_text
 
@@ -121,6 +121,20 @@ def about_moved_issue(number: int) -> Generator[None]:
         raise
 
 
+@contextmanager
+def about_new_issue() -> Generator[None]:
+    """In here, a failed validation that mentions a label raises `LabelRejected`."""
+    try:
+        yield
+    except GithubException as error:
+        failure = _read_answer(error, True, 0.0)
+        # The word may be in the message, or only in the `resource` or `field` of a detail.
+        mentions_label = "label" in f"{_message(error)} {_list_details(error)}".lower()
+        if error.status == 422 and isinstance(failure, Rejected) and mentions_label:
+            raise LabelRejected(failure.reason, failure.text) from None
+        raise
+
+
 def text_of(error: GithubException) -> str:
     """GitHub's own words, short and redacted, after the status."""
     return _clean(f"{error.status} {_message(error)}")
@@ -210,10 +224,10 @@ def _list_details(error: GithubException) -> list[dict[str, Any] | str]:
 def _detail(detail: dict[str, Any] | str) -> str:
     if not isinstance(detail, dict):
         return str(detail)
-    return str(
-        detail.get("message")
-        or " ".join(str(detail.get(name, "")) for name in ("resource", "field", "code"))
-    )
+    words = " ".join(str(detail.get(name, "")) for name in ("resource", "field", "code"))
+    if detail.get("resource") == "Label" and detail.get("value"):
+        words += f": {detail['value']}"
+    return str(detail.get("message") or words)
 
 
 def _causes(error: BaseException, depth: int = 6) -> Iterator[BaseException]:

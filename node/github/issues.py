@@ -11,6 +11,7 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 from urllib.parse import quote
 
 import msgspec
+import structlog
 from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
 from msgspec.structs import replace
@@ -26,6 +27,7 @@ from aggregator.github import (
     EditIssue,
     HighestNumber,
     Issue,
+    LabelRejected,
     ListComments,
     Listed,
     ListIssues,
@@ -39,13 +41,23 @@ from aggregator.issues.life.review import CHANGED
 from aggregator.issues.task import OWN_LABEL
 from aggregator.issues.text.gap import shorten_body
 from node.github.client import PER_PAGE, GitHubClient, get, send
-from node.github.errors import LONGEST_WAIT, Moved, about_issue, about_moved_issue, date_of, says
+from node.github.errors import (
+    LONGEST_WAIT,
+    Moved,
+    about_issue,
+    about_moved_issue,
+    about_new_issue,
+    date_of,
+    says,
+)
 from node.github.repository import FACTS_AGE, Session
 
 LONGEST_LIST = 200  # pages
 COMMENT_CHARS = 500  # of a comment that are kept
 
 T = TypeVar("T")
+
+log = structlog.get_logger("github")
 
 
 class ListPart(NamedTuple, Generic[T]):
@@ -267,10 +279,17 @@ async def create_issue(session: Session, call: CreateIssue) -> Issue:
     repository = await session.writable(call.repository, 2 * FACTS_AGE)
 
     def create(_: Github) -> Issue:
-        created = repository.create_issue(call.title, body=call.body, labels=list(call.labels))
+        with about_new_issue():
+            created = repository.create_issue(call.title, body=call.body, labels=list(call.labels))
         return issue_of(msgspec.convert(created.raw_data, WireIssue), call.repository)
 
-    return await session.client.write("create issue", create)
+    try:
+        return await session.client.write("create issue", create)
+    except LabelRejected as failure:
+        log.warning(
+            "GitHub refused a label of a new issue", repository=call.repository, reason=failure.text
+        )
+        raise
 
 
 async def edit_issue(session: Session, call: EditIssue) -> None:

@@ -28,6 +28,7 @@ from aggregator.github import (
     CreateIssue,
     Elapsed,
     Failure,
+    LabelRejected,
     ListNewer,
     NotSent,
     ReadClaim,
@@ -42,7 +43,7 @@ from aggregator.github import (
 from aggregator.issues.creating.additions import begin_additions, find_lacking, list_owners
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
-from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
+from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.reason import Reason
 from aggregator.state import Fact, IssueState, kinds
 
@@ -159,6 +160,7 @@ def win(claim: Claim, retry: RetryState) -> Steps[Claim | None]:
 def create(work: Work, claim: Claim, started: float, post: CreateIssue) -> Steps[Outcome]:
     """Create the issue under a claim that this process has just won, with one POST.
 
+    If GitHub refuses a label, it has created nothing, so a second POST follows with only our own label.
     `started`: elapsed seconds before the claim was sent.
     """
     task, retry, settings, listed = work
@@ -177,8 +179,10 @@ def create(work: Work, claim: Claim, started: float, post: CreateIssue) -> Steps
         return task.outcome(
             "waiting", Reason.OUTCOME_UNKNOWN, again=settings.takeover_age, text=failure.text
         )
-    except (NotSent, Rejected):
+    except (NotSent, Rejected) as failure:
         retry.unsent, retry.posted_at, retry.title = claim.nonce, None, ""
+        if isinstance(failure, LabelRejected) and post.labels != (OWN_LABEL,):
+            return (yield from create(work, claim, started, replace(post, labels=(OWN_LABEL,))))
         yield from release(claim, task.now)
         raise
     retry.unrecorded = retry.posted = issue.number

@@ -42,6 +42,9 @@ def ensure(world: World, repository: Repository, names: list[str]) -> list[Label
     """The labels of these names, each once, in order; unknown ones are created in grey."""
     for name in names:
         check(name, None, None)
+        # GitHub names no status for an archived label. This is its answer to other invalid labels.
+        if (known := repository.labels.get(name.lower())) and known.archived:
+            raise invalid("Label", "name", "invalid", value=name)
     found: dict[str, Label] = {}
     for name in names:
         key = name.lower()

@@ -56,6 +56,7 @@ async def edit(call: Call) -> Answer:
     labels.check(name, color, description)
     if name is not None:
         labels.rename(call.repository, label, name)
+    label.archived = fields.flag(body, "archived", label.archived)
     label.color = (color or label.color).lower()
     label.description = label.description if description is None else description
     return Answer(200, shown(call, label))

@@ -26,6 +26,7 @@ class Label:
     name: str
     color: str = "ededed"
     description: str | None = None
+    archived: bool = False
 
     @property
     def node_id(self) -> str:

@@ -26,7 +26,7 @@ _OBJECT = """object(expression: $%s) {
   oid ... on Tag { target { oid } } ... on Blob { text isTruncated } }"""
 _BLAME = """blame(path: $%s) { ranges { startingLine endingLine commit {
   oid messageHeadline committedDate author { name }
-  associatedPullRequests(first: 1) { nodes { number merged } } } } }"""
+  associatedPullRequests(first: 10) { nodes { number merged repository { nameWithOwner } } } } } }"""
 
 
 class WireObject(msgspec.Struct, frozen=True, rename="camel"):
@@ -40,9 +40,14 @@ class WireGitActor(msgspec.Struct, frozen=True):
     name: str | None = None
 
 
+class WireRepositoryName(msgspec.Struct, frozen=True, rename="camel"):
+    name_with_owner: str
+
+
 class WireAssociatedPull(msgspec.Struct, frozen=True):
     number: int
     merged: bool
+    repository: WireRepositoryName
 
 
 class WireAssociatedPulls(msgspec.Struct, frozen=True):
@@ -83,11 +88,11 @@ async def read_objects(session: Session, call: ReadObjects) -> Mapping[str, GitO
 async def read_blame(session: Session, call: ReadBlame) -> tuple[LastChange, ...]:
     names = {path: f"path{number}" for number, (path, _) in enumerate(call.lines)}
     blames = " ".join(f"{name}: {_BLAME % name}" for name in names.values())
-    fields = f"object(expression: $commit) {{ ... on Commit {{ {blames} }} }}"
+    fields = f"nameWithOwner object(expression: $commit) {{ ... on Commit {{ {blames} }} }}"
 
     def convert(answer: Any) -> tuple[LastChange, ...]:
         return tuple(
-            _change_of(path, line, each.commit)
+            _change_of(path, line, each.commit, answer["nameWithOwner"])
             for path, line in call.lines
             for each in msgspec.convert(answer["object"][names[path]]["ranges"], list[WireBlameRange])
             if each.starting_line <= line <= each.ending_line
@@ -97,8 +102,10 @@ async def read_blame(session: Session, call: ReadBlame) -> tuple[LastChange, ...
     return await _query(session, call, fields, variables, convert)
 
 
-def _change_of(path: str, line: int, commit: WireBlamedCommit) -> LastChange:
+def _change_of(path: str, line: int, commit: WireBlamedCommit, repository: str) -> LastChange:
     pulls = commit.associated_pull_requests and commit.associated_pull_requests.nodes
+    # In a fork, GitHub also lists pull requests of the upstream repository, whose numbers mean something else here.
+    own = [each for each in pulls or () if each and each.repository.name_with_owner == repository]
     return LastChange(
         path=path,
         line=line,
@@ -106,7 +113,7 @@ def _change_of(path: str, line: int, commit: WireBlamedCommit) -> LastChange:
         subject=commit.message_headline,
         author=(commit.author and commit.author.name) or "",
         at=max(int(commit.committed_date.timestamp()), 0),
-        pull=next((each.number for each in pulls or () if each and each.merged), 0),
+        pull=next((each.number for each in own if each.merged), 0),
     )
 
 

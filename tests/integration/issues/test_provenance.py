@@ -22,6 +22,7 @@ from node.github.access import GitHub
 from node.github.handlers import HANDLERS
 from node.store import open_store
 from node.store.state import open_state
+from tests.github.graphql import git_objects
 from tests.integration.github_world import SHOP, github_world
 from tests.integration.issues.filer import Filer
 from tests.unit.factories import ALICE, name, tally
@@ -319,3 +320,18 @@ async def test_the_outage_of_a_bug_with_many_callers_gets_its_line_and_owner(
     link = f"/blob/{shop.new}/shop/cart.py#L2"
     facts = [link in issue["body"], bool(list_changes(issue["body"])), logins(issue) == ["alice"]]
     assert facts == [is_bug] * 3
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("keeps_own", "expected"), [(True, 1), (False, 0)])
+async def test_pull_request_of_another_repository_is_not_named(shop, monkeypatch, keeps_own, expected):
+    merged_by = git_objects.merged_by
+
+    async def with_upstream(*arguments):
+        own = (await merged_by(*arguments))["nodes"]
+        upstream = {"number": 4711, "merged": True, "repository": {"nameWithOwner": "upstream/shop"}}
+        return {"nodes": [upstream, *(own if keeps_own else ())]}
+
+    monkeypatch.setattr(git_objects, "merged_by", with_upstream)
+    (change,) = await shop.world.github().perform(ReadBlame(SHOP, shop.new, (("shop/cart.py", 2),)))
+    assert (change.commit, change.pull) == (shop.old, expected)

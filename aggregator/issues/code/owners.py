@@ -10,7 +10,9 @@ LOCATIONS = (".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS")
 _OWNERS = 8  # Each login that GitHub refuses costs a request.
 _CATCH_ALL = frozenset({"*", "**", "/**", "**/*", "/**/*"})
 _COMMENT = re.compile(r"(?:\A|\s)#.*")
-_UNSUPPORTED = re.compile(r"\A!|(?<!\\)\[")  # GitHub knows neither negations nor ranges of characters.
+# GitHub knows neither negations nor ranges of characters, and it refuses three stars in a row.
+_UNSUPPORTED = re.compile(r"\A!|(?<!\\)\[|\*\*\*")
+_OWNER = re.compile(r"@[\w\-]+(?:/[\w.\-]+|\[bot\])?|[^@,;]+@[\w\-][\w.\-]*", re.ASCII)
 _TEAM = re.compile(r"[A-Za-z0-9][\w\-]{0,38}/[\w.\-]{1,60}", re.ASCII)
 
 
@@ -24,6 +26,12 @@ def find_owners(codeowners: str, path: str) -> tuple[str, ...]:
 
     lines = (_COMMENT.sub("", line).strip() for line in codeowners.lstrip("\ufeff").splitlines())
     rules = [line for line in lines if line and line.split()[0] not in _CATCH_ALL]
-    owners = CodeOwners("\n".join(line for line in rules if not _UNSUPPORTED.search(line.split()[0])))
+    owners = CodeOwners("\n".join(line for line in rules if _is_valid(line)))
     names = dict.fromkeys(name[1:] for kind, name in owners.of(path) if kind != "EMAIL")
     return tuple(name for name in names if may_assign(name) or _TEAM.fullmatch(name))[:_OWNERS]
+
+
+def _is_valid(line: str) -> bool:
+    """GitHub skips a line with invalid syntax, such as an owner without `@`, so an earlier line applies."""
+    pattern, *owners = line.replace("\\ ", "_").split()  # An escaped space belongs to the pattern.
+    return not _UNSUPPORTED.search(pattern) and all(map(_OWNER.fullmatch, owners))

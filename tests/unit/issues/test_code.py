@@ -195,6 +195,19 @@ def test_last_matching_line_names_the_owners_except_the_catch_all(path, owners):
     assert find_owners(CODEOWNERS, path) == owners
 
 
+@pytest.mark.parametrize(
+    "owners",
+    ["lena", "@lena ben", "@lena, @ben", "@lena,@ben", "docs@", "@", "@acme/", "@acme/a/b", "/ @ben"],
+)
+def test_line_with_an_invalid_owner_is_skipped(owners):
+    assert find_owners(f"/shop/ @mara\n/shop/cart.py {owners}", "shop/cart.py") == ("mara",)
+
+
+def test_line_with_unusual_but_valid_owners_counts():
+    text = "/shop/ @mara\n/shop/cart.py\t@lena_acme  o'neil+ci@mail.example.com @acme/web.team\r\n***/*.py @ben"
+    assert find_owners(text, "shop/cart.py") == ("lena_acme", "acme/web.team")
+
+
 def change(text="Add the cart", line=2, pull=7):
     return LastChange("cart.py", line, "ab" * 20, text, text, 1_790_985_600, pull)
 

@@ -153,6 +153,17 @@ class GitHub(Session):
                 return refused.reason
         return None
 
+    async def create_tag(self, name: str, tag: str, commit: str) -> None:
+        """Create an annotated tag. Also raises Unsure."""
+        url = f"{(await self.writable(name)).url}/git"
+
+        def create(g: Github) -> None:
+            annotation = {"tag": tag, "message": tag, "object": commit, "type": "commit"}
+            sha = send(g, "POST", f"{url}/tags", annotation)["sha"]
+            send(g, "POST", f"{url}/refs", {"ref": f"refs/tags/{tag}", "sha": sha})
+
+        await self.client.write("create tag", create)
+
     async def delete_ref(self, name: str, ref: str) -> bool:
         """Returns whether `ref`, a full name, existed. Also raises Unsure, and is safe to repeat."""
         url = f"{(await self.readable(name)).url}/git/{quote(ref)}"

@@ -93,12 +93,13 @@ async def connect(cli: Cli, name: str) -> GitHub:
 def plan_text(scratch: Scratch, site: str) -> str:
     return f"""This check writes to {site}/{scratch.name}:
   - the ref {scratch.claim_ref}
+  - the tag {scratch.tag} on the commit of that ref
   - an issue with one comment and the label {LABEL}
   - the branch {scratch.branch} with one new file
   - a draft pull request from that branch
   - the branch {scratch.older_branch} on an older commit
-It removes the ref and the branches. The label, the closed issue and the closed
-draft stay. Watchers get notifications, and workflows may start.
+It removes the ref, the tag and the branches. The label, the closed issue and
+the closed draft stay. Watchers get notifications, and workflows may start.
 The token comes from: {scratch.github.client.token.source}
 """
 

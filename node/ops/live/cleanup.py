@@ -23,6 +23,7 @@ def plan_cleanup(scratch: Scratch) -> list[Step]:
     claim, branch, older = scratch.claim_ref, scratch.branch_ref, f"refs/heads/{scratch.older_branch}"
     steps = {
         claim: Step("remove the claim", partial(remove_ref, claim), CONTENTS),
+        scratch.tag_ref: Step("remove the tag", partial(remove_ref, scratch.tag_ref), CONTENTS),
         branch: Step("remove the branch", partial(remove_ref, branch), CONTENTS),
         older: Step("remove the older branch", partial(remove_ref, older), CONTENTS),
         ISSUE: Step("leave the issue closed", leave_closed, ISSUES),

@@ -49,6 +49,8 @@ class Scratch:
         self.group, self.branch = f"check-{nonce}", f"{OWN_BRANCHES}check/{nonce}"
         self.claim_ref, self.branch_ref = ref(self.group), f"refs/heads/{self.branch}"
         self.older_branch = f"{self.branch}-older"
+        self.tag = f"error-aggregator-check-{nonce}"
+        self.tag_ref = f"refs/tags/{self.tag}"
         self.title = f"error-aggregator check {nonce}"
         self.marker = f"<!-- error-aggregator-check {nonce} -->"
         self.written = set[str]()  # refs that may exist, and `ISSUE` if that may be open

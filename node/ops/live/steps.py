@@ -101,6 +101,28 @@ async def advance_claim(scratch: Scratch) -> str:
     return ""
 
 
+async def _read_blame_at_tag(scratch: Scratch) -> str:
+    """A release may name a tag, which the node looks up through both GraphQL and REST.
+
+    The tag points at the commit of the claim. That commit has no workflow files, so the tag starts no release.
+    """
+    perform, commit, expression = scratch.github.perform, scratch.claim_sha, f"tags/{scratch.tag}"
+    with scratch.creating(scratch.tag_ref):
+        await scratch.github.create_tag(scratch.name, scratch.tag, commit)
+    note = await scratch.wait_shown(
+        "the commit of the tag",
+        ReadObjects(scratch.name, (expression,)),
+        lambda objects: expression in objects and objects[expression].id == commit,
+    )
+    tree = await perform(ReadTree(scratch.name, scratch.tag))
+    expect(tree.commit == commit and tree.paths, "GitHub does not list the files of the tag")
+    changes = await perform(ReadBlame(scratch.name, tree.commit, ((tree.paths[0], 1),)))
+    expect(
+        [each.commit for each in changes] == [commit], "the blame at the tag does not name its commit"
+    )
+    return note
+
+
 async def create_issue(scratch: Scratch) -> str:
     scratch.floor = await scratch.github.perform(HighestNumber(scratch.name))
     body = f"{scratch.marker}\n{TEXT}"
@@ -197,6 +219,7 @@ ISSUE_STEPS = (
     Step("win a claim", win_claim, CONTENTS, read_repository),
     Step("lose a claim", lose_claim, CONTENTS, win_claim),
     Step("take over a claim", advance_claim, CONTENTS, win_claim),
+    Step("read the blame at a tag", _read_blame_at_tag, CONTENTS, win_claim),
     Step("create an issue", create_issue, ISSUES, read_repository),
     Step("find the issue", find_issue, ISSUES, create_issue),
     Step("edit the issue", edit_issue, ISSUES, create_issue),

@@ -99,12 +99,15 @@ def test_check_asks_passes_and_leaves_no_ref(live, shop, tmp_path):
     with live.start(tmp_path) as process:
         out, err = process.communicate("y\n", PATIENCE)
     assert process.returncode == 0, out + err
-    assert "24 passed, 0 failed, 0 skipped" in out
+    assert "26 passed, 0 failed, 0 skipped" in out
     assert f"run {newest['id']} " in out
     assert live.token not in out + err
     assert max(map(len, out.splitlines())) <= 80
     for request in shop.requests("POST", "git/refs$"):
-        assert json.loads(request["body"])["ref"].removeprefix("refs/heads/") in err
+        assert (
+            json.loads(request["body"])["ref"].removeprefix("refs/heads/").removeprefix("refs/tags/")
+            in err
+        )
     assert shop.github.head() == head
     assert_clean(shop)
 
@@ -171,6 +174,21 @@ def test_wrong_behaviour_fails_although_each_request_succeeds(live, shop, proxy)
 
 
 @pytest.mark.long
+def test_tag_that_github_does_not_resolve_fails_its_step(live, shop, proxy):
+    def hide_tag(request, send):
+        request.url = request.url.replace("/commits/tags/", "/commits/unknown/")
+        return send()
+
+    proxy(hide_tag)
+    ((step, result),) = steps(live.run(), "failed").items()
+    assert (step, result["found"]) == (
+        "read the blame at a tag",
+        "GitHub does not list the files of the tag",
+    )
+    assert_clean(shop)
+
+
+@pytest.mark.long
 def test_lagging_reads_pass_with_a_note(live, shop):
     shop.fault("FLT-04", path="issues$", times=3)
     shop.fault("FLT-04", path="pulls$", times=2)
@@ -194,7 +212,7 @@ def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
     Workflows(shop).run("failure", jobs=[{"name": "build", "conclusion": "failure", "log": None}])
     with live.start(tmp_path, "--yes") as process:
         shop.wait_request("GET", "logs$")
-        assert len(refs(shop)) == 2
+        assert len(refs(shop)) == 3
         if closes_output:
             process.stdout.close()
             process.stderr.close()
@@ -202,7 +220,7 @@ def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
         process.wait(PATIENCE)
         if not closes_output:
             assert process.returncode == 128 + stop
-            assert "Interrupted: 21 passed, 0 failed, 2 skipped" in process.stdout.read()
+            assert "Interrupted: 23 passed, 0 failed, 2 skipped" in process.stdout.read()
     assert_clean(shop)
 
 
@@ -277,7 +295,7 @@ def test_failed_cleanup_says_what_is_left(live, shop):
     shop.fault("FLT-03", "DELETE", times=99)
     shop.fault("FLT-02", "POST", "issues$")
     ran = live.run(as_json=False)
-    assert (ran.code, len(refs(shop))) == (1, 2)
+    assert (ran.code, len(refs(shop))) == (1, 3)
     assert all(f"git push origin :{ref}\n" in ran.out for ref in refs(shop))
     assert "is open, close it" in ran.out
 
@@ -410,7 +428,7 @@ def test_node_in_the_same_repository_ignores_all_that_a_check_leaves(live, shop,
     node = start({**BY_HAND, "ci.interval": "200ms", "ci.branches": ["*"]})
     assert node.run_cli("enable", "--ci").returncode == 0
     shop.fault("FLT-03", "DELETE", times=99)
-    _, branch = live.run().json["refs_left"]
+    _, branch, _ = live.run().json["refs_left"]
     shop.act("reopen", 1)
     left = shop.issue(1), shop.issue(2)
     assert (

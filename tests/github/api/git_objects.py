@@ -186,7 +186,24 @@ async def read_commit(call: Call) -> Answer:
     return Answer(200, await commit_view(call, call.params["sha"]))
 
 
+async def create_tag(call: Call) -> Answer:
+    """Only the object of an annotated tag. Its ref needs a request of its own."""
+    call.need("write", "contents")
+    name, message, target, kind = (
+        fields.needed(call.fields, each) for each in ("tag", "message", "object", "type")
+    )
+    if not SHA.fullmatch(target) or await call.repository.git.kind(target) != kind:
+        raise Problem(422, "Object does not exist")
+    tagger = f"{call.user.login} <{call.user.email}> {int(call.now)} +0000"
+    text = f"object {target}\ntype {kind}\ntag {name}\ntagger {tagger}\n\n{message}\n"
+    sha = await call.repository.git.write("tag", text.encode())
+    return Answer(
+        201, {"sha": sha, "tag": name, "message": message, "object": {"type": kind, "sha": target}}
+    )
+
+
 routes = [
+    Route("POST", "/git/tags", create_tag),
     Route("POST", "/git/blobs", create_blob),
     Route("GET", "/git/blobs/{sha}", read_blob),
     Route("POST", "/git/trees", create_tree),

@@ -95,7 +95,7 @@ class Store:
         await self.run("config", "gc.auto", "0")
 
     async def write(self, kind: str, data: bytes) -> str:
-        """Store a blob or a commit, and return its sha."""
+        """Store a blob, a commit or a tag, and return its sha."""
         content = f"{kind} {len(data)}\0".encode() + data
         sha = hashlib.sha1(content).hexdigest()
         if not (path := self.path / "objects" / sha[:2] / sha[2:]).exists():

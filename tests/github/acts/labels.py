@@ -38,13 +38,17 @@ def create(
     return label
 
 
-def ensure(world: World, repository: Repository, names: list[str]) -> list[Label]:
-    """The labels of these names, each once, in order; unknown ones are created in grey."""
+def check_usable(repository: Repository, names: list[str]) -> None:
     for name in names:
         check(name, None, None)
         # GitHub names no status for an archived label. This is its answer to other invalid labels.
         if (known := repository.labels.get(name.lower())) and known.archived:
             raise invalid("Label", "name", "invalid", value=name)
+
+
+def ensure(world: World, repository: Repository, names: list[str]) -> list[Label]:
+    """The labels of these names, each once, in order; unknown ones are created in grey."""
+    check_usable(repository, names)
     found: dict[str, Label] = {}
     for name in names:
         key = name.lower()

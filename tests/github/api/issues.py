@@ -45,8 +45,7 @@ async def create(call: Call) -> Answer:
     # Without push access these are dropped without a word.
     full = call.may("write", "issues")
     users = assignees.required(world, repository, people, call.installation) if full else []
-    for name in wanted if full else []:
-        labels.check(name, None, None)
+    labels.check_usable(repository, wanted if full else [])
     issue = issues.open_issue(world, repository, user, title, text, call.now)
     if full:
         issues.add_labels(world, issue, user, call.now, wanted)

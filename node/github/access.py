@@ -20,8 +20,9 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.github import Call, Failure, OldFile, Rejected
+from aggregator.github import Call, Failure, NotSent, OldFile, Rejected
 from aggregator.issues.creating.election import Troubles
+from aggregator.issues.creating.refusals import Refusals
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from node.clock import Clock
@@ -212,6 +213,7 @@ class GitHubAccess:
         self.login = ""
         self.statistics = GitHubStatistics()
         self.troubles = Troubles()
+        self.refusals = Refusals()
         self._clock = clock
         self._client_key: object = None  # token, address and pace of the present client
         self._reloading = trio.Lock()
@@ -238,6 +240,7 @@ class GitHubAccess:
         self._client_key = client_key
         self.token = token
         self.login = ""
+        self.refusals = Refusals()
         self.github = None
         if token:
             client = GitHubClient(
@@ -275,15 +278,20 @@ class GitHubAccess:
 
     async def check_token(self) -> Reason | None:
         """Why the token cannot be used; None: it can, and `login` is known."""
+        failure = await self.look_up_login()
+        return failure.reason if failure else None
+
+    async def look_up_login(self) -> Failure | None:
+        """Like `check_token`, but returns the whole failure."""
         while not self.login:
             github = self.github
             if github is None:
-                return Reason.NO_TOKEN
+                return NotSent(Reason.NO_TOKEN)
             try:
                 login = await github.login()
             except Failure as failure:
                 log.warning("could not look up the token's account on GitHub", reason=str(failure))
-                return failure.reason
+                return failure
             if github is self.github:  # else there is another token by now
                 self.login = login
         return None

@@ -158,7 +158,7 @@ def _read_answer(error: GithubException, write: bool, now: float) -> Failure:
 
 def _refusal(status: int, message: str) -> Reason:
     if status == 403:
-        return Reason.LOCKED if "locked" in message else Reason.FORBIDDEN
+        return Reason.LOCKED if "issue is locked" in message else Reason.FORBIDDEN
     if status == 404:
         return Reason.REPOSITORY_MISSING
     if status == 409:

@@ -53,6 +53,7 @@ class TroubleWatch:
 
     def take_over(self, outcomes: Sequence[Outcome]) -> list[Outcome]:
         """Keep the outcomes of a refused token, so that it makes only one event. Returns the others."""
+        outcomes = self._github.refusals.restate(outcomes)
         self._waiting = [each for each in outcomes if each.reason is Reason.BAD_CREDENTIALS]
         return [each for each in outcomes if each.reason is not Reason.BAD_CREDENTIALS]
 

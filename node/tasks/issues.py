@@ -256,6 +256,7 @@ class IssueService:
             self._schedule.abort(tick)
             raise
         await run_in_slices(self._schedule.end(tick, outcomes))
+        self.github.refusals.learn(outcomes, self._schedule.due, self._context.clock.elapsed())
         return outcomes
 
     async def review_changes(self, repository: str, last: LastLook) -> None:
@@ -317,9 +318,10 @@ class IssueService:
         # nothing is learned from it, or a node that stands back would do so for ever
         if reason:
             return self._schedule.leave(repository, tasks, reason)
-        trouble = await self.github.check_token()  # only a node that files asks GitHub about its token
-        if trouble:
-            outcomes = self._schedule.leave(repository, tasks, trouble)
+        # Only a node that files asks GitHub about its token.
+        if failure := await self.github.look_up_login():
+            left = self._schedule.leave(repository, tasks, failure.reason)
+            outcomes = [each._replace(text=failure.text, again=failure.retry_after) for each in left]
         else:
             async with self._filing:
                 own = await run_in_slices(self._schedule.own_tasks(tick, repository, tasks))

@@ -181,14 +181,14 @@ class Schedule:
     def end(self, tick: Tick, outcomes: Iterable[Outcome]) -> Slowly[None]:
         """Remember the last outcome of each group that is due or filed.
 
-        Errors beyond this run's share wait for what has stopped the run, else for the cap. A refusal stays, so that the
-        refused error goes last at the next run.
+        Errors beyond this run's share wait for what has stopped the run or held back its errors, else for the cap.
+        A refusal stays, so that the refused error goes last at the next run.
         """
         latest = {(outcome.repository, outcome.group): outcome for outcome in outcomes}
         self._changed |= unsettled(latest.values())
         self.outcomes.update(latest)
         last = {outcome.repository: outcome.reason for outcome in latest.values()}
-        reasons = {(outcome.repository, outcome.reason) for outcome in latest.values()}
+        reasons = {(each.repository, each.reason) for each in latest.values() if not each.number}
         verdicts = yield from pending(self._known, tick.policy)
         self.due = {(key.repository, key.group) for key, verdict in verdicts if verdict.state == "due"}
         for repository, group in sorted(() if tick.is_partial else self.due - latest.keys()):
@@ -196,7 +196,10 @@ class Schedule:
             if old is None or old.state != "refused":
                 reason = last.get(repository)
                 if reason is None or reason not in STOP | TO_ANOTHER:
-                    reason = next((each for each in LIMITS if (repository, each) in reasons), LIMITS[0])
+                    causes = (
+                        each for each in (*LIMITS, Reason.REJECTED) if (repository, each) in reasons
+                    )
+                    reason = next(causes, LIMITS[0])
                 self.outcomes[repository, group] = Outcome(group, repository, "waiting", reason)
         kept = {key.group for key, _ in self._known.shared.facts()}
         self.outcomes = {

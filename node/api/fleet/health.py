@@ -4,13 +4,14 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from aggregator.cluster.features import FEATURES, find_missing
+from aggregator.issues.due.schedule import pending
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from node.api.issues.obstacles import describe_obstacles
 from node.api.schemas.status import NOT_JOINED, Finding
 from node.api.services import Services
-from node.api.words.answers import name_machines
-from node.clock import Clock
+from node.api.words.answers import name_machines, trouble_text
+from node.clock import Clock, run_in_slices
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
@@ -21,6 +22,7 @@ NOBODY_ANSWERS = "no other machine answers"
 JOIN_AGAIN = (
     "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
 )
+TRY_AGAIN = "remove the cause; then wait for the next run, or run `aggregator bundle --now`"
 
 
 def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
@@ -59,6 +61,28 @@ def find_refused_token(services: Services) -> list[Finding]:
     if not services.troubles or Reason.BAD_CREDENTIALS.name in services.issues.github.trouble().values():
         return []
     return [_problem(each.found, each.remedy, "token") for each in services.troubles.check_token()]
+
+
+async def find_refusals(services: Services) -> list[Finding]:
+    """GitHub keeps refusing new issues, to this machine or to another one. Consult the filers first."""
+    refusals = services.filers.list_refusals()
+    if not refusals:
+        return []
+    # An operator may have muted the refused errors since the last run.
+    verdicts = await run_in_slices(pending(services.known, services.filers.policy))
+    waiting = {key.repository.lower() for key, verdict in verdicts if verdict.state == "due"}
+    findings: list[Finding] = []
+    for peer, (repository, reason, text) in refusals:
+        if repository not in waiting:
+            continue
+        # The usual text of a lost answer would promise that waiting helps.
+        shown = Reason.GITHUB_AWAY.name if reason == Reason.OUTCOME_UNKNOWN.name else reason
+        where = (
+            "" if peer == services.context.peer else f" on {machine_name(services.known.shared, peer)}"
+        )
+        found = f"{trouble_text(repository, shown)}{where} (last attempt: {text})"
+        findings.append(_problem(found, TRY_AGAIN, "issues"))
+    return findings
 
 
 def examine_filers(services: Services) -> list[Finding]:

@@ -20,6 +20,7 @@ from node.api.fleet.health import (
     find_alarms,
     find_fleet_problems,
     find_join_problems,
+    find_refusals,
     find_refused_token,
 )
 from node.api.fleet.light_machines import list_all_light, list_latest_light, sum_up_light
@@ -54,6 +55,7 @@ class StatusQueries(Reader):
         problems += find_alarms(self._services) + find_refused_token(self._services)
         problems += find_setting_problems(self._services)
         problems += [each for each in examine_filers(self._services) if each.state == "problem"]
+        problems += await find_refusals(self._services)
         of_jobs = await run_in_slices(find_job_problems(self._services))
         obstacles = self._services.filers.find_obstacles()
         return replace(

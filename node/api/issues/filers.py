@@ -5,14 +5,16 @@ fetches these before it answers, and judges with them. Whole lists would be too 
 """
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import msgspec
 import trio
+from msgspec.structs import replace
 
 from aggregator.github import STOP
-from aggregator.issues.creating.election import LASTING
+from aggregator.issues.creating.election import LASTING, UNABLE
+from aggregator.issues.creating.refusals import Refusal
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, Outcome
 from aggregator.reason import Reason
@@ -57,6 +59,7 @@ class View(msgspec.Struct, frozen=True):
     checks_token: bool = False  # whether it does so on request
     divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
     is_threshold_set: bool = False
+    refusals: list[Refusal] = []
 
 
 class CheckedView(NamedTuple):
@@ -67,6 +70,7 @@ class CheckedView(NamedTuple):
     checks_token: bool
     divides: tuple[bool, bool] = (False, False)
     is_threshold_set: bool = False
+    refusals: Sequence[Refusal] = ()
 
 
 class Watcher(Protocol):
@@ -87,6 +91,7 @@ class Filers:
         self._ci = ci
         self._vacant: dict[str, Reason] = {}  # by repository in lower case
         self._views: dict[str, CheckedView] = {}  # by peer id
+        self._unable: dict[str, CheckedView] = {}  # the same for nodes that GitHub keeps from filing
         self._filers: dict[str, str] = {}  # peer ids by repository in lower case
         self._failed: dict[str, float] = {}  # when, by peer id
         self._combined: tuple[Config, Policy] | None = None
@@ -137,6 +142,12 @@ class Filers:
         """The other filers that check their token on request."""
         return sorted(peer for peer, view in self._views.items() if view.checks_token)
 
+    def list_refusals(self) -> list[tuple[str, Refusal]]:
+        """The lasting refusals of GitHub, each with the peer id of the node that got it."""
+        views = self._views | self._unable
+        own = [(self._context.peer, each) for each in self._issues.github.refusals.list_lasting()]
+        return own + [(peer, each) for peer in sorted(views) for each in views[peer].refusals]
+
     def outcome(self, repository: str, group: str) -> Outcome | None:
         """The result of the last run, unless its obstacle is gone."""
         if view := self._views.get(self._filers.get(repository.lower(), "")):
@@ -162,11 +173,15 @@ class Filers:
         filers = cluster.election.find_filers()
         views: dict[str, CheckedView] = {}
         others = set(filers.values()) - {self._context.peer}
-        async with trio.open_nursery() as nursery:
-            for peer in others:
-                nursery.start_soon(self._fetch, cluster, peer, views)
-        self._filers, self._views, self._combined = filers, views, None
         obstacles = self.find_obstacles()
+        unable = {
+            each.peer for each in obstacles if Reason.__members__.get(each.cause) in UNABLE
+        } - others
+        async with trio.open_nursery() as nursery:
+            for peer in others | unable:
+                nursery.start_soon(self._fetch, cluster, peer, views)
+        self._unable = {peer: views.pop(peer) for peer in unable & views.keys()}
+        self._filers, self._views, self._combined = filers, views, None
         self._vacant = {
             each.repository: Reason.__members__.get(each.cause, Reason.NO_FILER)
             for each in reversed(obstacles)
@@ -185,7 +200,7 @@ class Filers:
         return f"This is this machine's own answer: {'; '.join(named)}." if named else ""
 
     async def _fetch(self, cluster: "Cluster", peer: str, views: dict[str, CheckedView]) -> None:
-        clock, known = self._context.clock, self._views.get(peer)
+        clock, known = self._context.clock, self._views.get(peer) or self._unable.get(peer)
         is_paused = peer in self._failed and clock.elapsed() - self._failed[peer] < PAUSE
         if is_paused or not cluster.answers_directly(peer):
             return
@@ -215,24 +230,18 @@ class Filers:
         ]
         ci = {name: brief(text) for name, text in self._ci.troubles.items()} if self._ci else {}
         caps = caps_of(self._context.settings.loaded)
-        divides = caps.divides_hour, caps.divides_day
-        is_set = self._context.settings.policy.is_threshold_set
-        digest = hashlib.sha256(
-            msgspec.msgpack.encode((settings, outcomes, ci, divides, is_set))
-        ).digest()
-        return (
-            View(digest)
-            if digest == known_digest
-            else View(
-                digest,
-                settings,
-                outcomes,
-                ci,
-                checks_token=True,
-                divides=divides,
-                is_threshold_set=is_set,
-            )
+        view = View(
+            b"",
+            settings,
+            outcomes,
+            ci,
+            checks_token=True,
+            divides=(caps.divides_hour, caps.divides_day),
+            is_threshold_set=self._context.settings.policy.is_threshold_set,
+            refusals=self._issues.github.refusals.list_lasting(),
         )
+        digest = hashlib.sha256(msgspec.msgpack.encode(view)).digest()
+        return View(digest) if digest == known_digest else replace(view, digest=digest)
 
 
 def why_unanswered(cluster: "Cluster", peer: str) -> str:
@@ -288,6 +297,7 @@ def _check(view: View) -> CheckedView:
         view.checks_token,
         view.divides,
         view.is_threshold_set,
+        view.refusals,
     )
 
 

@@ -158,14 +158,23 @@ def next_text(row: JobRow) -> str:
     return f"in {duration(seconds)}" if seconds >= 0 else f"{duration(-seconds)} ago"
 
 
+def trouble_text(repositories: str, reason: str) -> str:
+    return f"cannot create issues in {repositories}: {why(reason)}"
+
+
 def problems_in(status: Status) -> list[str]:
     """Texts about everything that needs a person."""
     found = [status.storage] if status.storage else []
     found += status.warnings
-    trouble = status.filing.trouble
+    # A warning about the same trouble also has GitHub's own words.
+    trouble = {
+        name: reason
+        for name, reason in status.filing.trouble.items()
+        if not any(each.startswith(trouble_text(name, reason)) for each in status.warnings)
+    }
     for reason in dict.fromkeys(trouble.values()):
         repositories = ", ".join(name for name in trouble if trouble[name] == reason)
-        found.append(f"cannot create issues in {repositories}: {why(reason)}")
+        found.append(trouble_text(repositories, reason))
     found += [
         f"{each.about or 'a program'} {each.found}. To fix it: {each.mend}" for each in status.losses
     ]

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from aggregator.state import is_stopped, machine_name
 from aggregator.upgrade.names import serve_old_names
 from node import features
-from node.api.fleet.health import examine_filers
+from node.api.fleet.health import examine_filers, find_refusals
 from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.api.words.answers import why
@@ -28,6 +28,7 @@ async def check_filing(services: Services, offline: bool) -> list[Finding]:
         ]
     elif not any(each.state == PROBLEM for each in found):
         found += await _check_tokens_of_filers(services)
+    found += await find_refusals(services)  # No probe can tell whether GitHub accepts a real issue.
     if is_stopped(services.known.shared):
         found.append(
             problem("issues", "an operator stopped all writes to GitHub", "aggregator panic --end")

@@ -1,6 +1,7 @@
 """The first candidate files, and the next one takes over if it dies. The others send no request to GitHub."""
 
 import os
+import re
 import signal
 from pathlib import Path
 from typing import Any
@@ -182,6 +183,33 @@ async def test_candidate_without_permission_to_write_refs_never_files(
         await file_all(some, issues=1)
         assert weak not in some.creators()
         assert await some.leader() != weak
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stands_back", [False, True])
+async def test_other_node_quotes_what_github_tells_the_filer(
+    tmp_path: Path, founded: Founded, hub: Hub, stands_back: bool
+) -> None:
+    async with fleet(founded, hub, tmp_path, "alice", "bob") as some:
+        if stands_back:
+            words = "403 Repository was archived"
+            some.hub.fault("STA-04", path=f"{some.hub.base}/issues")
+        else:
+            words = "422 Validation Failed; Label name invalid"
+            some.hub.post("labels", {"name": "error-aggregator"})
+            some.hub.patch("labels/error-aggregator", {"archived": True})
+        await due(some, 1)
+
+        async def is_quoted() -> bool:
+            await some.bundle()
+            statuses = [await node.status() for node in some]
+            if stands_back and any(each.leader for each in statuses):
+                return False
+            return bool(
+                re.search(rf" on \S+ \(last attempt: {words}", str([each.warnings for each in statuses]))
+            )
+
+        await until(is_quoted, PATIENCE)
 
 
 @pytest.mark.long

@@ -116,6 +116,8 @@ REFUSALS: list[tuple[Exception, type[Failure], Reason]] = [
     (refusal(403, "Resource not accessible by personal access token"), Rejected, Reason.FORBIDDEN),
     (refusal(403, "Repository was archived so is read-only."), Rejected, Reason.FORBIDDEN),
     (refusal(403, "Unable to create comment because issue is locked."), Rejected, Reason.LOCKED),
+    (refusal(403, "Repository has been locked for migration."), Rejected, Reason.FORBIDDEN),
+    (refusal(403, "Repository access blocked"), Rejected, Reason.FORBIDDEN),
     (refusal(404, "Not Found"), Rejected, Reason.REPOSITORY_MISSING),
     (refusal(410, "Issues are disabled for this repo"), Rejected, Reason.ISSUES_OFF),
     (refusal(410, "Issues has been disabled in this repository."), Rejected, Reason.ISSUES_OFF),

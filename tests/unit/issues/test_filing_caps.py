@@ -231,6 +231,15 @@ def test_node_waits_exactly_as_long_as_github_asks() -> None:
     assert desk.world.now - before == 77.0
 
 
+def test_errors_behind_rejected_ones_do_not_blame_the_limit() -> None:
+    desk = Desk(github(), caps=Caps(2, 2))
+    for number in (1, 2, 3):
+        desk.see(number)
+    desk.github.refuses_writes = Rejected(Reason.REJECTED, "422 Validation Failed")
+    assert len(desk.tick()) == 2
+    assert [each.reason for each in desk.schedule.outcomes.values()] == [Reason.REJECTED] * 3
+
+
 def test_public_repository_is_only_read_unless_it_is_allowed() -> None:
     desk = busy(2)
     desk.github.refuses_writes = Rejected(Reason.REPOSITORY_PUBLIC, "allow it by name")

@@ -35,7 +35,7 @@ from aggregator.github import (
     read_issue_marker,
     try_ask,
 )
-from aggregator.issues.due.allowance import DAY, Created, why_no_room
+from aggregator.issues.due.allowance import DAY, Created, name_limit, why_no_room
 from aggregator.issues.due.allowance import HOUR as HOUR
 from aggregator.issues.life.endings import Progress
 from aggregator.issues.life.filed import Filed
@@ -114,18 +114,24 @@ class IssueList:
         return self.why_no_room(task) is None
 
     def why_no_room(self, task: FilingTask) -> Reason | None:
+        severity, services = task.bundle.total.severity, self._find_services(task.group)
+        return why_no_room(self._caps, self._list_created(), severity, services)
+
+    def name_limit(self, task: FilingTask) -> str:
+        """The limit that holds back a task without room."""
+        severity, services = task.bundle.total.severity, self._find_services(task.group)
+        return name_limit(self._caps, self._list_created(), severity, services)
+
+    def _list_created(self) -> list[Created]:
         issues = list(self._created.values())
         for group, retry in self._retries.items():
             if retry.posted_at is not None and retry.posted not in self._created:
                 issues.append((retry.posted_at, group))
-        created = [
+        return [
             Created(self.clock - at, self._find_services(group))
             for at, group in issues
             if self.clock - at < DAY
         ]
-        return why_no_room(
-            self._caps, created, task.bundle.total.severity, self._find_services(task.group)
-        )
 
     def _find_services(self, group: str) -> frozenset[str]:
         """The counts tell them, so every filer finds the same ones."""

@@ -75,7 +75,8 @@ def find_or_create(work: Work) -> Steps[Outcome]:
 
 
 def wait_for_room(work: Work) -> Outcome:
-    return work.task.outcome("waiting", work.listed.why_no_room(work.task) or Reason.CAP_REACHED)
+    reason = work.listed.why_no_room(work.task) or Reason.CAP_REACHED
+    return work.task.outcome("waiting", reason, text=work.listed.name_limit(work.task))
 
 
 def continue_from(work: Work, head: Claim | None) -> Steps[Outcome]:

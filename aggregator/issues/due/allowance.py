@@ -33,6 +33,22 @@ def why_no_room(
     return Reason.SHARE_REACHED if all(_is_reached(caps.share, own) for own in by_service) else None
 
 
+def name_limit(caps: Caps, created: Sequence[Created], severity: int, services: Collection[str]) -> str:
+    """The limit that leaves such an error no room. If both are reached, it is the daily one, which lasts longer."""
+    today = [each for each in created if each.age < DAY]
+    if why_no_room(caps, created, severity, services) is Reason.SHARE_REACHED:
+        fewest = min(sum(service in each.services for each in today) for service in services)
+        share = caps.share
+        return f"{share.day:,} a day" if fewest >= share.day else f"{share.hour:,} an hour"
+    limit = caps.for_severity(severity)
+    if len(today) >= limit.day:
+        most, whole, period = limit.day, caps.day, "a day"
+    else:
+        most, whole, period = limit.hour, caps.hour, "an hour"
+    reserve = f", plus {whole - most:,} for critical errors" if whole > most else ""
+    return f"{most:,} {period}{reserve}"
+
+
 def _is_reached(caps: Caps, created: Sequence[Created]) -> bool:
     last_hour = sum(each.age < HOUR for each in created)
     return last_hour >= caps.hour or sum(each.age < DAY for each in created) >= caps.day

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.task import Caps
 from aggregator.notify.routing import destination_of
 from aggregator.reason import Reason
 from aggregator.redact import redact_command
@@ -112,24 +113,28 @@ class StatusQueries(Reader):
         return await list_settings(self._services)
 
     def _warn_of_limits(self, due: Iterable[Verdict]) -> list[str]:
-        held, filing = Counter(each.reason for each in due), self._services.filers.config.filing
+        held, caps = Counter(each.reason for each in due), self._services.filers.caps
         warnings: list[str] = []
         if count := held[Reason.CAP_REACHED]:
+            limit = self._name_limits(Reason.CAP_REACHED, caps.for_severity(0))
             warnings.append(
-                f"the limit on new issues ({filing.issues_per_hour:,} an hour, {filing.issues_per_day:,} a day) "
-                f"holds back {plural(count, 'error')}. "
+                f"the limit on new issues ({limit}) holds back {plural(count, 'error')}. "
                 "To fix it: wait, or raise filing.issues_per_hour or filing.issues_per_day"
             )
         if count := held[Reason.SHARE_REACHED]:
-            share = self._services.filers.caps.share
+            limit = self._name_limits(Reason.SHARE_REACHED, caps.share)
             warnings.append(
-                f"the limit on new issues for one service ({share.hour:,} an hour, {share.day:,} a day) "
-                f"holds back {plural(count, 'error')}. "
+                f"the limit on new issues for one service ({limit}) holds back {plural(count, 'error')}. "
                 "To fix it: wait, or set filing.issues_per_hour and filing.issues_per_day"
             )
         if count := held[Reason.RATE_LIMITED]:
             warnings.append(f"GitHub's rate limit holds back {plural(count, 'error')}")
         return warnings
+
+    def _name_limits(self, reason: Reason, caps: Caps) -> str:
+        """If no filer has said which limit it reached, this names both limits of `caps`."""
+        reached = self._services.filers.name_limits(reason)
+        return "; ".join(reached) or f"{caps.hour:,} an hour, {caps.day:,} a day"
 
     def _warn_of_overflow(self) -> list[str]:
         """A warning if errors found no room in the last hour, because nobody can see which ones they were."""

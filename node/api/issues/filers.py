@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from aggregator.github import STOP
 from aggregator.issues.creating.election import LASTING, UNABLE
 from aggregator.issues.creating.refusals import Refusal
+from aggregator.issues.due.schedule import LIMITS
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, Outcome
 from aggregator.reason import Reason
@@ -60,6 +61,7 @@ class View(msgspec.Struct, frozen=True):
     divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
     is_threshold_set: bool = False
     refusals: list[Refusal] = []
+    limits: list[tuple[str, str]] = []  # The limits that hold errors back: the name of the reason, and a text.
 
 
 class CheckedView(NamedTuple):
@@ -71,6 +73,7 @@ class CheckedView(NamedTuple):
     divides: tuple[bool, bool] = (False, False)
     is_threshold_set: bool = False
     refusals: Sequence[Refusal] = ()
+    limits: Sequence[tuple[str, str]] = ()
 
 
 class Watcher(Protocol):
@@ -147,6 +150,15 @@ class Filers:
         views = self._views | self._unable
         own = [(self._context.peer, each) for each in self._issues.github.refusals.list_lasting()]
         return own + [(peer, each) for peer in sorted(views) for each in views[peer].refusals]
+
+    def name_limits(self, reason: Reason) -> list[str]:
+        """The limits that held errors back for this reason in the last runs. An older filer names none."""
+        others = (each for view in self._views.values() for each in view.limits)
+        return sorted({text for name, text in (*self._list_own_limits(), *others) if name == reason.name})
+
+    def _list_own_limits(self) -> list[tuple[str, str]]:
+        held = (each for each in self._issues.unfiled if each.reason in LIMITS and each.text)
+        return sorted({(each.reason.name, each.text) for each in held})
 
     def outcome(self, repository: str, group: str) -> Outcome | None:
         """The result of the last run, unless its obstacle is gone."""
@@ -239,6 +251,7 @@ class Filers:
             divides=(caps.divides_hour, caps.divides_day),
             is_threshold_set=self._context.settings.policy.is_threshold_set,
             refusals=self._issues.github.refusals.list_lasting(),
+            limits=self._list_own_limits(),
         )
         digest = hashlib.sha256(msgspec.msgpack.encode(view)).digest()
         return View(digest) if digest == known_digest else replace(view, digest=digest)
@@ -298,6 +311,7 @@ def _check(view: View) -> CheckedView:
         view.divides,
         view.is_threshold_set,
         view.refusals,
+        view.limits,
     )
 
 

@@ -9,9 +9,9 @@ from node.clock import SystemClock
 from node.github.errors import about_new_issue
 from node.store import open_store
 from node.store.state import open_state
+from tests.github.model.issues import Label
 from tests.integration.github_world import github_world
 from tests.integration.issues.filer import Filer
-from tests.github.model.issues import Label
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from aggregator.github import CreateIssue
+from aggregator.issues.due.allowance import CRITICAL, Created, name_limit
 from aggregator.issues.due.schedule import Waiting, in_turns
 from aggregator.issues.task import Caps, Outcome
 from aggregator.pulls.proposing.choose import choose
@@ -38,6 +39,7 @@ def test_share_holds_across_runs_restarts_and_filers(service: str) -> None:
     alice.tick()
     reasons = Counter(each.reason for each in alice.schedule.outcomes.values())
     assert reasons == {Reason.CREATED: 10, Reason.SHARE_REACHED: 70}
+    assert {each.text for each in alice.last if each.reason is Reason.SHARE_REACHED} == {"10 an hour"}
     bob = Desk(alice.github, "bob", caps=DIVIDED)
     for page in alice.known.ledger.pages():
         bob.known.ledger.put(page, alice.known.ledger.tallies_of(page.key))
@@ -109,3 +111,21 @@ def test_older_node_hears_of_a_limit_that_it_knows() -> None:
     sent = _gather([*_for_older_nodes([outcome]), outcome])
     assert [each.reason for each in sent] == ["CAP_REACHED", "SHARE_REACHED"]
     assert list(_check(View(b"", outcomes=sent)).outcomes.values()) == [outcome]
+
+
+@pytest.mark.parametrize(
+    ("service", "recent", "earlier", "severity", "named"),
+    [
+        ("other", 15, 0, 0, "15 an hour, plus 5 for critical errors"),
+        ("other", 20, 0, CRITICAL, "20 an hour"),
+        ("other", 15, 23, 0, "38 a day, plus 12 for critical errors"),
+        ("other", 0, 50, CRITICAL, "50 a day"),
+        ("mail", 10, 0, 0, "10 an hour"),
+        ("mail", 6, 20, 0, "26 a day"),
+    ],
+)
+def test_limit_that_holds_an_error_back_is_named(
+    service: str, recent: int, earlier: int, severity: int, named: str
+) -> None:
+    created = [Created(60.0, [service])] * recent + [Created(7200.0, [service])] * earlier
+    assert name_limit(DIVIDED, created, severity, ["mail"]) == named

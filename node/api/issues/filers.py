@@ -61,7 +61,9 @@ class View(msgspec.Struct, frozen=True):
     divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
     is_threshold_set: bool = False
     refusals: list[Refusal] = []
-    limits: list[tuple[str, str]] = []  # The limits that hold errors back: the name of the reason, and a text.
+    limits: list[
+        tuple[str, str]
+    ] = []  # The limits that hold errors back: the name of the reason, and a text.
 
 
 class CheckedView(NamedTuple):
@@ -154,7 +156,9 @@ class Filers:
     def name_limits(self, reason: Reason) -> list[str]:
         """The limits that held errors back for this reason in the last runs. An older filer names none."""
         others = (each for view in self._views.values() for each in view.limits)
-        return sorted({text for name, text in (*self._list_own_limits(), *others) if name == reason.name})
+        return sorted(
+            {text for name, text in (*self._list_own_limits(), *others) if name == reason.name}
+        )
 
     def _list_own_limits(self) -> list[tuple[str, str]]:
         held = (each for each in self._issues.unfiled if each.reason in LIMITS and each.text)

@@ -103,7 +103,9 @@ async def test_machine_without_a_token_gives_the_answers_of_the_filer(founded, h
         assert f"/{some.hub.repository}/issues/" in said
         await eventually(lambda: verdicts(bob) == verdicts(alice))
         assert verdicts(alice)[name(3)] == ("new", "BELOW_THRESHOLD", 5, None)
-        await eventually(lambda: "(1 an hour) holds back 1 error" in " ".join(bob.control.status().warnings))
+        await eventually(
+            lambda: "(1 an hour) holds back 1 error" in " ".join(bob.control.status().warnings)
+        )
 
         await run(bob, "config", "set", "--fleet", "bundle.threshold", "50")
         for text in (await run(bob, "status"), await run(bob, "doctor", "--offline", code=1)):

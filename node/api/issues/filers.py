@@ -61,9 +61,8 @@ class View(msgspec.Struct, frozen=True):
     divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
     is_threshold_set: bool = False
     refusals: list[Refusal] = []
-    limits: list[
-        tuple[str, str]
-    ] = []  # The limits that hold errors back: the name of the reason, and a text.
+    # Each limit that holds errors back has the name of its reason, and a text.
+    limits: list[tuple[str, str]] = []
 
 
 class CheckedView(NamedTuple):

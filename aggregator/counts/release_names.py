@@ -116,8 +116,16 @@ def is_same_release(one: str, other: str) -> bool:
 def _abbreviates_commit(alone: ReleaseName, other: ReleaseName) -> bool:
     """Whether `alone` consists of the commit of `other`. Either of the two may have more of its digits."""
     digits = alone.version.lower()
-    if not other.commit or not _HEX.fullmatch(digits):
+    if not _HEX.fullmatch(digits):
         return False
+    if (
+        not other.commit
+    ):  # One in 27 abbreviated commits has only decimal digits, and looks like a build number.
+        found = _ENDING_COMMIT.search(other.version)
+        return bool(
+            found
+            and (digits == found["digits"] or (alone.is_commit and digits.startswith(found["digits"])))
+        )
     return other.commit.startswith(digits) or (alone.is_commit and digits.startswith(other.commit))
 
 

@@ -62,8 +62,18 @@ class ReleaseOrder:
             if not wanted.package or read_release(each.name).package in ("", wanted.package)
         ]
         found = [each for each in candidates if any(is_same_release(one, each.name) for one in names)]
-        builds = [each for each in candidates if read_release(each.name).bare_version == wanted.version]
-        return found or builds[-1:]
+        if (
+            not found and wanted.commit
+        ):  # A Docker tag such as `sha-4be1c07` names the same code in another form.
+            found = [each for each in candidates if is_same_release(wanted.commit, each.name)]
+        builds = [
+            each for each in candidates if read_release(each.name).bare_version == wanted.bare_version
+        ]
+        is_bare = wanted.version == wanted.bare_version
+        # A name with a build selects the bare version only if the programs never report their builds.
+        return found or (
+            builds[-1:] if is_bare or [each.key for each in builds] == [wanted.bare_version] else []
+        )
 
     def with_release(self, name: str, now: float) -> "ReleaseOrder":
         """The order after a release that has had no error has its first one."""

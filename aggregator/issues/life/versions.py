@@ -24,7 +24,7 @@ _SINGLE = re.compile(r"(?<![0-9A-Za-z])v?([0-9]{1,6})\Z")
 _DESCRIBED = re.compile(r"\A-([0-9]+)-g[0-9a-f]+\Z")  # `git describe` counts the commits after a tag.
 _PREVIEW = re.compile(r"\A[-._]?pre(?:view)?(?![a-z])", re.IGNORECASE)
 _PRERELEASE = re.compile(
-    r"[-._]?(?:(?:dev|alpha|beta|preview|pre|rc)(?![a-z])|[abc][-.]?[0-9])", re.IGNORECASE
+    r"[-._]?(?:(?:dev|snapshot|alpha|beta|preview|pre|rc)(?![a-z])|[abc][-.]?[0-9])", re.IGNORECASE
 )
 _NUMBERED = re.compile(r"-[0-9]+")  # npm puts `2.4.0-1` below `2.4.0`, and Debian puts it above.
 _BUILD = re.compile(
@@ -84,7 +84,7 @@ def is_below(release: str, other: str) -> bool:
 
 
 def is_prerelease(release: str) -> bool:
-    """Whether the version is a dev, alpha, beta, preview or rc release."""
+    """Whether the version is a dev, snapshot, alpha, beta, preview or rc release."""
     return bool(_PRERELEASE.match(_find_ending(read_release(release).bare_version)))
 
 

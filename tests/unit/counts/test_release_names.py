@@ -48,7 +48,7 @@ def test_two_names_of_one_release_match_in_both_directions(typed, sent):
         ("shop@", ""),
         ("ersion-1", "version-1"),
         ("2.5.0+41", "2.5.0+42"),
-        ("20261231", "2.5.0+20261231"),
+        ("2026123", "2.5.0+20261231"),
         (f"2.5.0+{COMMIT}", f"2.6.0+{COMMIT}"),
         (f"2.5.0+{COMMIT[:7]}1", f"2.5.0+{COMMIT}"),
         (f"2.5.0-3-g{COMMIT[:7]}", f"2.5.0-3-g{COMMIT[:7]}-dirty"),
@@ -56,6 +56,12 @@ def test_two_names_of_one_release_match_in_both_directions(typed, sent):
 )
 def test_names_of_different_releases_do_not_match(typed, sent):
     assert not is_same_release(typed, sent)
+
+
+def test_a_commit_of_decimal_digits_selects_the_release_that_ends_with_it():
+    for sent in (f"2.5.0+{DECIMAL[:7]}", f"main-{DECIMAL[:7]}"):
+        assert is_same_release(DECIMAL[:7], sent)
+        assert is_same_release(DECIMAL, sent)
 
 
 @pytest.mark.parametrize(

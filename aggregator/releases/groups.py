@@ -13,7 +13,7 @@ catalog entries, and only the rest reads the disk.
 """
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 
@@ -103,6 +103,7 @@ class ReleaseReview:
         self._known, self._policy, self._now, self._against = known, policy, now, against
         self._counter = ReleaseCounter(known, environment)
         self._outage_judge = OutageJudge(known, self._counter)
+        self._entries: dict[Release, list[Entry]] = {}
         self._baselines: dict[Release, Baseline] = {}
         self._origins: dict[tuple[str, str], _Origin] = {}  # Only those that needed the disk are kept.
         self._outages: dict[Release, dict[str, OutageInRelease]] = {}  # by canonical group
@@ -115,6 +116,23 @@ class ReleaseReview:
                 release, self.orders[release.service], self._against
             )
         return self._baselines[release]
+
+    def list_unnamed_outages(self, releases: Collection[Release]) -> Slowly[list[OutageInRelease]]:
+        """The outages whose cause only a sample can name. Pass their names to `name_cause` before `find_changes`."""
+        yield from self._sort_entries(releases)
+        found: dict[str, OutageInRelease] = {}
+        for release in releases:
+            outages = (yield from self._find_outages(release)).values()
+            found |= {each.name: each for each in outages if not each.cause}
+        return list(found.values())
+
+    def name_cause(self, outage: str, cause: str) -> None:
+        for release, outages in self._outages.items():
+            named = {
+                each._replace(cause=cause) if each.name == outage else each
+                for each in set(outages.values())
+            }
+            self._keep_outages(release, named)
 
     def find_changes(self, releases: Collection[Release]) -> Slowly[dict[Release, Changes]]:
         """The errors of each release that may count against it."""
@@ -155,7 +173,7 @@ class ReleaseReview:
         return others
 
     def find_namesakes(self, release: Release, titles: Mapping[str, str]) -> Slowly[dict[str, str]]:
-        """For each new group in `titles`, a known group of the same title. A renamed caller causes such a pair."""
+        """For each new group in `titles`, a known group of the same title that the release lacks, as after a rename."""
         wanted, by_title = {title.casefold() for title in titles.values()}, dict[str, str]()
         baseline = self.find_baseline(release)
         for entry in (
@@ -164,7 +182,8 @@ class ReleaseReview:
             group = canonical(self._known.shared, entry.group)
             if group in titles or release.service not in entry.sources.services:
                 continue
-            if _is_known((yield from self._find_origin(entry, group, release)), baseline):
+            is_known = _is_known((yield from self._find_origin(entry, group, release)), baseline)
+            if is_known and not (yield from self._count(group, release)):
                 by_title.setdefault(entry.text.partition("\n")[0], group)
         return {group: by_title.get(title.casefold(), "") for group, title in titles.items()}
 
@@ -218,16 +237,18 @@ class ReleaseReview:
                 continue
             parts = yield from self._counter.read_parts(group, release.service)
             own, baseline = self._counter.count(parts, release.key), self.find_baseline(release)
-            if surge := find_surge(own.selected, parts, baseline, self._counter.environment, self._now):
+            if surge := find_surge(
+                release, own.selected, parts, baseline, self._counter.environment, self._now
+            ):
                 error = yield from self._describe(group, release, own)
                 if error.ignored in ("", UNCLEAR_OUTAGE):
                     found.append(error._replace(surge=surge))
         return found
 
     def _has_busy_window(self, group: str) -> bool:
-        """Whether all releases together have reached the size of a surge. It needs no disk."""
+        """Whether all releases together may have had a surge, which can span two windows. It needs no disk."""
         windows = self._known.ledger.by_window(signatures_of(group, self._known))
-        return max(windows.values(), default=0) >= LEAST
+        return max(windows.values(), default=0) >= LEAST / 2
 
     def _find_unclear(self, release: Release) -> Slowly[list[OutageInRelease]]:
         """An outage is accepted if it is muted, or if all of its errors are."""
@@ -241,7 +262,12 @@ class ReleaseReview:
     # One error
 
     def _sort_entries(self, releases: Collection[Release]) -> Slowly[dict[Release, list[Entry]]]:
-        """For each release, the entries that may have occurred in it."""
+        """For each release, the entries that may have occurred in it. Several releases share one pass."""
+        if missing := [each for each in releases if each not in self._entries]:
+            self._entries |= yield from self._read_entries(missing)
+        return {each: self._entries[each] for each in releases}
+
+    def _read_entries(self, releases: Collection[Release]) -> Slowly[dict[Release, list[Entry]]]:
         found = {release: list[Entry]() for release in releases}
 
         @cache  # Most entries share their sources.
@@ -306,10 +332,17 @@ class ReleaseReview:
         )
 
     def _find_outages(self, release: Release) -> Slowly[dict[str, OutageInRelease]]:
+        """The outage of each canonical group that was part of one in this release."""
         if release not in self._outages:
-            outages = yield from self._outage_judge.judge(release, self.find_baseline(release))
-            self._outages[release] = {group: each for each in outages for group in each.groups}
+            entries = (yield from self._sort_entries([release]))[release]
+            groups = {canonical(self._known.shared, entry.group) for entry in entries}
+            found = yield from self._outage_judge.judge(release, self.find_baseline(release), groups)
+            self._keep_outages(release, found)
         return self._outages[release]
+
+    def _keep_outages(self, release: Release, outages: Iterable[OutageInRelease]) -> None:
+        ordered = sorted(outages, key=lambda each: (each.blame, each.name))
+        self._outages[release] = {group: each for each in ordered for group in each.groups}
 
     def _why_ignored(self, group: str, release: Release) -> Slowly[str]:
         outage = (yield from self._find_outages(release)).get(group)

@@ -8,31 +8,49 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from aggregator.counts.day import DAY
+from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.sums import Sum
 from aggregator.counts.trend import Part
+from aggregator.issues.life.release_order import Release
 from aggregator.notify.alerts import FACTOR, LEAST
 from aggregator.releases.baseline import Baseline
 from aggregator.releases.counting import Selected, count_by_release
 
+_PERIOD = 900  # seconds
+
 
 class Surge(NamedTuple):
-    peak: int  # These are the occurrences in the release's busiest window of the last day.
+    peak: int  # These are the occurrences in the release's busiest 15 minutes of the last day.
     usual: int  # These are the occurrences in the busiest window or day of the older releases.
 
 
 def find_surge(
-    own: Selected, parts: Sequence[Part], baseline: Baseline, environment: str, now: float
+    release: Release,
+    own: Selected,
+    parts: Sequence[Part],
+    baseline: Baseline,
+    environment: str,
+    now: float,
 ) -> Surge | None:
-    """`own` are the occurrences of the checked release, and `parts` are all counts of the error in its service."""
-    recent = [(part, count) for part, count in own if part.counted.last >= now - DAY]
-    peak = _find_busiest((part.at, count) for part, count in recent if isinstance(part.counted, Sum))
+    """`own` are the occurrences of the release, and `parts` are all counts of the error in its service."""
+    recent = [
+        each for each in own if each[0].counted.last >= now - DAY and isinstance(each[0].counted, Sum)
+    ]
+    in_window = _find_busiest((part.at, count) for part, count in recent)
+    peak = max(in_window, _count_across_windows(recent, release.first))
     if peak < LEAST:
         return None
-    older = _select_older(parts, baseline, environment) or _select_older(parts, baseline, "")
+    kept = [part for part in parts if part.counted.last >= now - KEPT_DAYS * DAY]
+    older = _select_older(kept, baseline, environment) or _select_older(kept, baseline, "")
     usual = _find_busiest((part.at, count) for part, count in older if part.counted.last >= now - DAY)
     usual = usual or _find_busiest((part.counted.last // DAY, count) for part, count in older)
-    return Surge(peak, usual) if usual and peak >= FACTOR * usual else None
+    # The factor compares one window with one window.
+    return Surge(peak, usual) if usual and in_window >= FACTOR * usual else None
+
+
+def _count_across_windows(own: Selected, began: float) -> int:
+    """The occurrences in a release's first 15 minutes. Most canaries run across the border of two windows."""
+    return sum(count for part, count in own if part.counted.last <= began + _PERIOD)
 
 
 def _select_older(parts: Iterable[Part], baseline: Baseline, environment: str) -> Selected:

@@ -47,10 +47,14 @@ NO_CONNECTION = re.compile(
     r"|connection to server at|no route to host|unreach|econnreset|etimedout|dial tcp|read timed out"
 )
 _DISK_FULL = re.compile(r"no space left on device|enospc|disk (?:is )?full|not enough space on the disk")
-# These failures name no address, so their cause is an exception.
+# These failures of a connection or host name often name no address, so their cause is an exception.
 _NO_ADDRESS = re.compile(
-    r"gaierror|name or service not known|name resolution|enotfound|unknownhost|no such host"
+    r"gaierror|name or service not known|name resolution|enotfound|unknownhost|no such host|urlerror|timed out"
+    r"|timeouterror|(?:read|pool)timeout|too many (?:clients|connections)|the database system is|has gone away"
+    r"|closed (?:the )?connection|remotedisconnected|broken ?pipe"
 )
+# These are mistakes in the code, even if their message has a word such as `unreachable`.
+_MISTAKE = re.compile(r"\A(?:assertion|attribute|index|key|name|reference|type|value)error\b")
 _HOST = r"(?P<host>[\w.:\-]{1,253}+)"
 _PORT = r"(?P<port>\d{2,5})\b(?!->|\.\d)"  # Go puts the own port before an arrow
 # `pid:4242` and `worker.kt:42` only look like addresses
@@ -118,6 +122,8 @@ def is_external(words: str) -> bool:
     `words` are the `text` of the cause, or else the title of one of its errors.
     """
     words = words.lower()
+    if _MISTAKE.match(words):
+        return False
     forms = NO_CONNECTION, _NO_ADDRESS, _DISK_FULL
     return words.startswith("no connection to ") or any(form.search(words) for form in forms)
 

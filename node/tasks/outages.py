@@ -8,8 +8,9 @@ from contextlib import suppress
 
 import msgspec
 import trio
+from msgspec.structs import replace
 
-from aggregator.counts.tally import Total
+from aggregator.counts.tally import SAMPLES, Total
 from aggregator.issues.creating.compose import narrow_to_outage
 from aggregator.issues.knowledge import Knowledge, total_of_member
 from aggregator.issues.outages.finding import Outages
@@ -46,6 +47,9 @@ class OutageService:
         self._lock = trio.Lock()
         self._read_sample = read_sample
         self._tried: dict[str, float] = {}  # elapsed seconds, by outage
+        self._words: dict[
+            str, tuple[str, float]
+        ] = {}  # what `read_cause` found, and when it may try again
 
     async def review(self) -> None:
         """Errors leave last, because those that come back together are the next outage."""
@@ -70,11 +74,17 @@ class OutageService:
         return name.words if name else ""
 
     async def read_cause(self, cause: str, groups: Iterable[str]) -> str:
-        """Like `name_cause`, for errors that have just occurred and that no outage covers. It records nothing."""
-        cover = Cover(cause, int(self._context.clock.now()))
-        with trio.move_on_after(NAMING), suppress(StoreError):
-            return await self._read_words(dict.fromkeys(groups, cover))
-        return ""
+        """Like `name_cause`, for errors that no outage needs to cover. It records nothing."""
+        elapsed = self._context.clock.elapsed()
+        words, retry_at = self._words.pop(cause, ("", elapsed))
+        if not words and elapsed >= retry_at:
+            retry_at = elapsed + RETRY
+            with trio.move_on_after(NAMING), suppress(StoreError):
+                words = await self._read_words(dict.fromkeys(groups, Cover(cause, 0)))
+        self._words[cause] = words, retry_at
+        if len(self._words) > NAMES:
+            del self._words[next(iter(self._words))]
+        return words
 
     def _outages(self) -> Outages:
         return Outages(self._known, self._context.settings.policy, self._context.peer)
@@ -109,9 +119,18 @@ class OutageService:
     async def _read_words(self, covers: Mapping[str, Cover]) -> str:
         for group in sorted(covers, key=lambda each: (-covers[each].since, each))[:ASKED]:
             total = await run_in_slices(total_of_member(group, covers[group], self._known, None))
-            for each in narrow_to_outage(total) if total else ():
+            for each in _list_sample_choices(total) if total else ():
                 sample = await self._read_sample(each)
                 cause = await run_in_slices(find_cause(sample)) if sample else None
                 if cause and cause.hash == covers[group].cause:
                     return one_line(redact_strictly(cause.text or each.title))[:WORDS_CHARS]
         return ""
+
+
+def _list_sample_choices(total: Total) -> list[Total]:
+    """An error's earlier sample may have another cause, such as another host, so its latest samples are tried too."""
+    latest = [
+        replace(total, samples=(each,), preferred=(), sources=frozenset())
+        for each in total.samples[-SAMPLES:]
+    ]
+    return [*narrow_to_outage(total), *latest]

@@ -35,8 +35,9 @@ def _doubt_lower_bounds(errors: Iterable[ErrorInRelease], least: int) -> Iterato
 
 
 def _doubt_outage(outage: OutageInRelease) -> str:
-    name = outage.name[:NAME]
-    advice = f"Run `aggregator show {name}`, and mute the outage if the release is not to blame."
+    name = (outage.name if outage.is_recorded else min(outage.groups))[:NAME]
+    accepted = "the outage" if outage.is_recorded else "its errors"
+    advice = f"Run `aggregator show {name}`, and mute {accepted} if the release is not to blame."
     if not outage.cause:
         return f"This release is part of an outage whose cause is not known yet. {advice}"
     return (

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
+import trio
 from msgspec.structs import replace
 
 from aggregator.counts.history import DAY, KEPT_DAYS
@@ -19,8 +20,7 @@ from aggregator.issues.knowledge import known_outline
 from aggregator.issues.life.release_order import Release, ReleaseOrder
 from aggregator.releases.baseline import choose_baseline
 from aggregator.releases.groups import Changes, ErrorInRelease, ReleaseReview, measure_hours
-from aggregator.state import kinds
-from aggregator.state.outages import lasting_outages
+from aggregator.state.outages import PREFIX
 from aggregator.steps import Slowly
 from aggregator.text import join_with_and, rfc3339
 from node.api.errors.queries import ErrorQueries
@@ -49,6 +49,7 @@ from node.clock import run_in_slices
 
 NAMED = 10  # The answer about an unknown release names this many known ones.
 ROWS = 200  # A group lists this many errors, and counts the rest.
+NAMING = 10.0  # A query waits this many seconds for samples.
 TOO_RARE = "below the minimum count"
 
 
@@ -68,7 +69,7 @@ class ReleaseQueries(ErrorQueries):
             warnings.insert(0, f"The list may be wrong, because {reason}.")
         warnings += doubt_overflow(self._known.ledger, None, self._clock.now())
         recent = self._list_recent(review, wanted.service, wanted.limit)
-        changes = await run_in_slices(review.find_changes(recent))
+        changes = await self._find_changes(review, recent)
         rows = [self._summarize(review, each, changes[each], wanted.min_count) for each in recent]
         return ReleaseList(rows, warnings if rows else [])
 
@@ -90,7 +91,7 @@ class ReleaseQueries(ErrorQueries):
                 f"a baseline belongs to one service, but {join_with_and(sorted(services))} each have "
                 "this release: choose one with --service"
             )
-        changes = await run_in_slices(review.find_changes(releases))
+        changes = await self._find_changes(review, releases)
         found = [
             await run_in_slices(self._describe(review, each, changes[each], wanted)) for each in releases
         ]
@@ -116,14 +117,24 @@ class ReleaseQueries(ErrorQueries):
         await self._catch_up()
         if not why_not_ready(self._services):
             await self._issues.outages.cover_new_errors()
-            for outage in lasting_outages(self._known.shared):
-                if not self._known.shared.read(kinds.CAUSE, outage):
-                    await self._issues.outages.name_cause(outage)
             await record_returns(self._services)
         entries, policy = await self._search.list_entries(), self._errors.policy
         return ReleaseReview(
             self._known, policy, entries, counted_name(environment), self._clock.now(), against
         )
+
+    async def _find_changes(
+        self, review: ReleaseReview, releases: Sequence[Release]
+    ) -> dict[Release, Changes]:
+        """The counts have only the hash of a cause, so a sample must tell its kind if the fleet has not named it."""
+        unnamed = await run_in_slices(review.list_unnamed_outages(releases))
+        with trio.move_on_after(NAMING):
+            for outage in unnamed:
+                cause = await self._issues.outages.read_cause(
+                    outage.name.removeprefix(PREFIX), outage.groups
+                )
+                review.name_cause(outage.name, cause)
+        return await run_in_slices(review.find_changes(releases))
 
     def _list_doubts(
         self, review: ReleaseReview, name: str, found: Sequence[ServiceRelease], wanted: ReleaseFilter

@@ -81,6 +81,11 @@ GOOD = {
          outage("7.0", DATABASE, [16], service="mail")],
         "1.1", "1.0", PASSES,
     ),
+    "requests time out for the canary and the running release": History(
+        [outage("1.0", "TimeoutError: timed out in api.fetch", range(10, 14)),
+         outage("1.1", "TimeoutError: timed out in api.fetch")],
+        "1.1", "1.0", PASSES,
+    ),
     "a weekly batch fails as often as last week": History(
         [fail("1.0", RARE, count=900), wait(3 * DAY), *runs("1.1", OLD, days=4), fail("1.2", RARE, count=1_100)],
         "1.2", "1.1", PASSES,
@@ -189,6 +194,28 @@ BAD = {
     "the next commit has the mistyped host name of a stopped commit": History(
         [*runs(A, OLD), outage(B, "no connection to dbb:5432"), fail(A, OLD), outage(C, "no connection to dbb:5432")],
         C, A, NO_VERDICT,
+    ),
+    "a host name is mistyped while the last outage of the database is still recorded": History(
+        [outage("1.0", DATABASE), wait(HOUR / 2), outage("1.1", "no connection to dbb:5432", count=9)],
+        "1.1", "1.0", NO_VERDICT,
+    ),
+    "the database failed this morning, and now only the canary cannot reach it": History(
+        [outage("1.0", DATABASE), wait(5 * HOUR), outage("1.1", DATABASE, count=9)], "1.1", "1.0", NO_VERDICT
+    ),
+    "the canary uses localhost, which also failed once on a laptop": History(
+        [outage("1.0", "no connection to localhost:5432", [16], environment="development"),
+         outage("1.1", "no connection to localhost:5432", **PRODUCTION)],
+        "1.1", "1.0", NO_VERDICT,
+    ),
+    "an assertion with six callers says unreachable": History(
+        [*runs("1.0", OLD), outage("1.1", "AssertionError: unreachable in cart.total")], "1.1", "1.0", FAILS
+    ),
+    "a surge runs across the border of two windows": History(
+        [fail("1.0", OLD), wait(14 * MINUTE), fail("1.1", OLD, count=95), wait(2 * MINUTE), fail("1.1", OLD, count=95)],
+        "1.1", "1.0", FAILS,
+    ),
+    "the final release has the bug of its snapshot": History(
+        [*runs("2.4.0", OLD), *runs("2.5.0-SNAPSHOT", BUG), fail("2.5.0", BUG)], "2.5.0", "2.4.0", FAILS
     ),
     "every job fails, and the SDK drops the repeats": History(
         [*runs("1.0", OLD), fail("1.1", BUG, at_least=True)], "1.1", "1.0", NO_VERDICT, options={"min_count": 3}

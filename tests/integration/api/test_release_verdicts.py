@@ -47,6 +47,16 @@ async def test_a_bare_version_selects_its_newest_build(shop):
     assert (found.summary.name, found.summary.baseline) == ("2.0.0+10", "2.0.0+9")
 
 
+async def test_a_name_in_another_form_selects_the_same_code_and_no_other_build(shop):
+    await shop.fail("1.0", 1)
+    await shop.fail(f"2.0+{NEW[:7]}", 2)
+    selected = {
+        typed: [each.summary.name for each in (await shop.judge(typed)).services]
+        for typed in (f"2.0-{NEW[:7]}", f"sha-{NEW}", "1.0+41", f"2.0+{OLD[:7]}")
+    }
+    assert list(selected.values()) == [[f"2.0+{NEW[:7]}"], [f"2.0+{NEW[:7]}"], ["1.0"], []]
+
+
 async def test_a_verdict_names_its_baseline_and_the_release_in_which_an_error_began(shop):
     await shop.fail("1.0", 1, count=8)
     await shop.fail("1.1", 1, 2)
@@ -93,12 +103,14 @@ async def test_a_new_error_names_a_known_error_of_the_same_title(shop):
     await shop.fail("1.0", 4, title="Timeout", service="mail")
     await shop.fail("1.1", 2, title="KeyError: 'id' in cart.total")
     await shop.fail("1.1", 3, 5, title="Timeout")
+    await shop.fail("1.0", 6, title="Both occur, so neither was renamed")
+    await shop.fail("1.1", 6, 7, title="Both occur, so neither was renamed")
     [found] = (await shop.judge("1.1")).services
     assert {each.name: each.same_title for each in found.new.errors if each.same_title} == {
         name(2): name(1)
     }
     await shop.decide("merge", 1, 2)
-    assert await shop.groups("1.1") == {"new": [3, 5], "known": [1]}
+    assert await shop.groups("1.1") == {"new": [3, 5, 7], "known": [1, 6]}
 
 
 @pytest.mark.parametrize(
@@ -158,6 +170,18 @@ async def test_a_failure_wins_over_a_doubt_and_muting_an_outage_accepts_it(shop)
     assert (verdict.passed, verdict.reason, len(verdict.doubts)) == (False, "", 1)
     await shop.decide("mute", 2)
     await shop.commands.decide(DecisionRequest(action="mute", subject=outage), "ann")
+    assert (await shop.judge("1.1")).passed
+
+
+async def test_errors_with_open_issues_form_an_outage_for_the_check(shop):
+    await shop.fail("1.0", *range(10, 16))
+    for error in range(10, 16):
+        await shop.file(error)
+    await shop.wait(HOUR)
+    await shop.fail_together("1.1", DATABASE, count=200)
+    verdict = await shop.judge("1.1")
+    assert (verdict.passed, f"`aggregator show {name(10)[:11]}`" in verdict.reason) == (None, True)
+    await shop.fail_together("7.0", DATABASE, [16], service="mail")
     assert (await shop.judge("1.1")).passed
 
 

@@ -28,6 +28,8 @@ def name_release(row: ReleaseRow) -> str:
 
 def describe_verdict(found: ServiceRelease) -> str:
     """Like `describe_changes`, for a text that also lists the errors that do not count."""
+    if found.summary.doubts and not found.has_failed:
+        return "no verdict"
     is_excused = not found.has_failed and (found.new.total or found.returned.total or found.rising.total)
     return describe_changes(found.summary) + (" that count" if is_excused else "")
 

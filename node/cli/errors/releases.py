@@ -72,8 +72,11 @@ def check(
         brief=True,
         against=against.strip(),
     )
+    _require_name(name)
+    if seconds > 0 and not sys.stderr.isatty():  # The log of a deploy must show why nothing happens.
+        print(_fill(f"Watching {shorten_release(name)} for {wait}."), file=sys.stderr, flush=True)
     try:
-        found = _watch(cli, _require_name(name), wanted, seconds)
+        found = _watch(cli, name, wanted, seconds)
     except InvalidRequest as error:
         raise Usage(str(error)) from None
     except (Refused, Unreachable, SetupError) as error:
@@ -96,12 +99,6 @@ def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> Releas
     """Ask until the release fails or the time is over. A node that has answered once may restart meanwhile."""
     deadline, has_answered = time.monotonic() + seconds, False
     is_terminal = seconds > 0 and sys.stderr.isatty()
-    if seconds > 0 and not is_terminal:  # The log of a deploy must show why nothing happens.
-        print(
-            _fill(f"Watching {shorten_release(name)} for {_format_time(seconds)}."),
-            file=sys.stderr,
-            flush=True,
-        )
     try:
         while True:
             is_last = time.monotonic() >= deadline
@@ -127,11 +124,7 @@ def _format_progress(found: ReleaseVerdict, left: float) -> str:
     if found.passed is None:
         state = "no verdict" if found.doubts else "waiting for the node"
     name = safe(shorten_release(found.release))[:32]
-    return f"Watching {name}: {state} so far, {_format_time(left)} left"
-
-
-def _format_time(seconds: float) -> str:
-    return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
+    return f"Watching {name}: {state} so far, {int(left) // 60}:{int(left) % 60:02} left"
 
 
 def _warn(cli: Cli, warnings: Iterable[str]) -> None:
@@ -253,7 +246,9 @@ def _list_notes(found: ReleaseVerdict) -> list[str]:
     known = [error for each in found.services for error in each.known.errors[:SHOWN]]
     errors = *changes, *rising, *known
     notes = [
-        IGNORED if any(each.ignored for each in (*changes, *rising)) else "",
+        IGNORED
+        if found.passed is not None and any(each.ignored for each in (*changes, *rising))
+        else "",
         words.PEAKS if rising else "",
         words.RATES if known else "",
         "" if all(each.exact for each in errors) else words.UPPER_BOUND,

@@ -38,7 +38,7 @@ def test_a_canary_on_a_light_node_fails_for_its_one_new_bug(tmp_path_factory):
         assert unknown.returncode == 0
         assert "The latest releases are shop@2.4.0" in unknown.stdout
         assert "less than seven days" in unknown.stderr
-        assert unknown.stderr.startswith("Watching 2.5.0 for 0:01.\n")
+        assert unknown.stderr.startswith("Watching 2.5.0 for 1s.\n")
 
         watch = pool.submit(releases, full, "check", "2.5.0", "--wait", "5m")
         canary.report_now(failing("shop@2.5.0", range(2, 7)))

@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+import time
 from pathlib import Path
 from typing import Any
 
@@ -221,9 +222,15 @@ async def test_stopped_node_is_shown_as_left_and_not_as_failed(
         first = await some.leader()
         others = [each for each in NAMES if each != first]
         assert some[first].stop() == 0
+        stopped_at = int(time.time())
         await until(lambda: sees(some, others, first, "left"), PATIENCE)
         assert await some.leader() != first
 
+        async def is_next_second() -> bool:
+            """A goodbye has whole seconds. Only a forked node can start again within the same second."""
+            return int(time.time()) > stopped_at
+
+        await until(is_next_second, PATIENCE)
         await some.start(first)
         await until(lambda: sees(some, others, first, "here"), PATIENCE)
         os.kill(some[first].pid, signal.SIGKILL)

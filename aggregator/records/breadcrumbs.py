@@ -59,6 +59,17 @@ def outline_breadcrumb(line: str) -> str:
     return f"{found[0].rstrip()} {outline(line[found.end() :])}".rstrip()
 
 
+def outline_library_log(line: str) -> str:
+    """The public form of a log line that our own library has kept. httpx logs the path of every request."""
+    found = _LINE.match(line)
+    return outline_breadcrumb(line) if found and found["category"] == "httpx" else line
+
+
+def outline_span_name(name: str) -> str:
+    """Outside a request, an SDK may name a span or transaction after a statement or command, with its values."""
+    return _outline_query(name) or ("" if "'" in name or '"' in name else name)
+
+
 def _outline_request(text: str) -> str:
     parts = (pattern.search(text) for pattern in (_METHOD, _ORIGIN, _STATUS))
     return " ".join("".join(part.groups()) for part in parts if part)

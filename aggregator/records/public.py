@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from aggregator.records.breadcrumbs import outline_breadcrumb
+from aggregator.records.breadcrumbs import outline_breadcrumb, outline_library_log, outline_span_name
 from aggregator.records.fields import Map, as_map, drop_empty
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import mask_sql_values
@@ -36,7 +36,7 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     if everything:
         return record
     is_sdk = is_from_sdk(record)
-    logs = map(outline_breadcrumb, record.logs) if is_sdk else record.logs
+    logs = map(outline_breadcrumb if is_sdk else outline_library_log, record.logs)
     # Quoted values are masked here already, because the rules may not recognise a text that a reader has shortened.
     public = ErrorRecord(
         message=hide_quoted_values(record.message),
@@ -112,7 +112,11 @@ def _select_transaction(context: Map, name: str) -> str:
     library = _select_text(context, "library")
     is_unmarked = library.startswith("sentry.") and not library.startswith("sentry.python")
     is_path = text.startswith("/") or " /" in text
-    return "" if is_unmarked and is_path and not _PLACEHOLDER.search(text) else text
+    return "" if is_unmarked and is_path and not _PLACEHOLDER.search(text) else outline_span_name(text)
+
+
+def _select_span(context: Map, name: str) -> str:
+    return outline_span_name(_select_text(context, name))
 
 
 def _select_request(context: Map, name: str) -> Map:
@@ -141,7 +145,7 @@ PUBLIC_FIELDS: dict[str, Callable[[Map, str], object]] = {
     "request": _select_request,
     "task": _select_task,
     "transaction": _select_transaction,
-    "span": _select_text,
+    "span": _select_span,
     "runtime": _select_text,
     "platform": _select_text,  # the operating system
     "browser": _select_text,

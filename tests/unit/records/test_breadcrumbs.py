@@ -105,3 +105,13 @@ def test_stored_lines_are_judged_by_their_category_only_if_an_sdk_sent_them():
 
     assert publish_from("sentry.python 2.0.0") == ["09:30:00.000 INFO redis: GET", logs[1]]
     assert publish_from("error-aggregator 0.9.0") == logs
+
+
+def test_request_that_httpx_logs_loses_its_path_in_our_own_library_too():
+    logs = [
+        '09:30:00.000 INFO httpx: HTTP Request: GET https://crm.example/people/ada "HTTP/1.1 200 OK"'
+    ]
+    record = ErrorRecord(message="failed", logs=logs, context={"library": "error-aggregator 0.9.0"})
+    assert select_public(record, everything=False).logs == [
+        "09:30:00.000 INFO httpx: GET https://crm.example 200"
+    ]

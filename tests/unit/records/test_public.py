@@ -103,6 +103,24 @@ def test_route_leaves_the_fleet_but_the_path_does_not(fields, shown):
 
 
 @pytest.mark.parametrize(
+    ("name", "shown"),
+    [
+        (
+            "insert into guests values ('Erika', 701234)",
+            "insert into guests values ('[masked]', [masked])",
+        ),
+        ("create user erika password 'x'", None),
+        ("SET 'guest:erika'", None),
+        ("tasks.export_2", "tasks.export_2"),
+    ],
+)
+def test_transaction_or_span_that_is_named_after_a_statement_loses_its_values(name, shown):
+    for field in ("transaction", "span"):
+        record = ErrorRecord(message="full", context={field: name, "library": "sentry.python 3.1.0"})
+        assert publish(record).context.get(field) == shown
+
+
+@pytest.mark.parametrize(
     ("fingerprint", "name"),
     [([CI_FINGERPRINT, "lint"], "ci"), ([JOB_FINGERPRINT, "0a1b"], "job")],
 )

@@ -13,7 +13,8 @@ import re
 
 from aggregator.redact.shapes import MASKED, lazy_pattern
 
-_EXPRESSION = r"""\{\w[\w.()\[\]'"]{0,100}+\}"""  # in a source line, as in `f"/search?q={form['q']}"`
+# These are expressions in a source line, as in `f"/search?q={form['q']}"`, or `${page + 1}` in JavaScript.
+_EXPRESSION = r"""(?:\{\w[\w.()\[\]'"]{0,100}+\}|(?<=\$)\{[^{}\n]{1,100}+\})"""
 # A word with a question mark. If a quote opens the word, the query may contain spaces and ends at the closing quote.
 # Otherwise it ends at a space or a quote, except for the quotes in `O'Brien`, `name="Ada"` and `{"name":"Ada"}`.
 _QUESTION = lazy_pattern(
@@ -22,7 +23,7 @@ _QUESTION = lazy_pattern(
     r"""|\{["']\S*+|=["']\w[^\s"']*+["']?|'(?=\w)|\\(?![n"'])"""
     r"""|(?(quote)(?!(?P=quote))[^\n\\]|[^\s"'`\\]))*))"""
 )
-_NAME = r"[\w$%\[<][\w.\-\[\]%$:+<>]{0,100}+="
+_NAME = r"[\w$%\[<][\w.\-\[\]%$:+<>]{0,100}+=(?![=>])"  # `==` and `=>` are operators.
 _PARAMETER = lazy_pattern(rf"\A{_NAME}")
 _NAMED_QUERY = lazy_pattern(rf"(?:\A|[?&]){_NAME}")
 _PLAIN_ADDRESS = lazy_pattern(r"\A(?:[^/]*+(?<=:)/|['\"`(]?)/[\w/.\-%~:@+]*+\?\Z")
@@ -51,6 +52,14 @@ _FORMS = tuple(
             r"""(['"]msg\\?['"]: ?.{1,300}?, ?\\?['"]input\\?['"]: ?)"""
             r""".*?(?=\},? {0,3}\{\\?['"]type\\?['"]: ?\S{1,100}?, ?\\?['"]loc|\}?\]?$)""",
         ),
+        # The same list as indented JSON. The input ends before the next field of the error, or with the error.
+        (
+            '"input": ',
+            r"""^((?P<indent> {1,40}+)"msg": .{1,300}+\n(?P=indent)"input": )"""
+            r"""(?s:.*?)(?=,\n(?P=indent)"|\n(?!(?P=indent))|\Z)""",
+        ),
+        # The same list from `pprint`, which sorts the fields.
+        ("'loc': ", r"""('input': )(?s:(?:(?!\}, ?\{'type': ).){1,1000}?)(?=,\s{1,40}+'loc': [(\[])"""),
         # A pipeline of redis-py. A title that was cut off ends with `…` and perhaps a function.
         (
             "Command #",
@@ -73,6 +82,8 @@ def hide_quoted_values(text: str) -> str:
 
 def _mask_query(found: re.Match[str]) -> str:
     address, query = found["address"], found["query"]
+    if address.endswith("(?") or "^/" in address or "^\\" in address:  # This is a regular expression.
+        return found[0]
     # A query without names, as in `/search?Ada`, looks like an ordinary question unless a plain URL precedes it.
     is_unnamed = query[:1].isalnum() and _PLAIN_ADDRESS().match(address)
     if not is_unnamed and not _NAMED_QUERY().search(query):

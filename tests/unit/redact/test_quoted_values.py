@@ -15,6 +15,7 @@ from aggregator.signature import sign
 MESSAGES = [
     "500 Server Error: Oops for url: https://crm.example/people?name=«Ada»&town=«Bath+Spa»",
     "Max retries exceeded with url: /people?name=«Ada» (Caused by ReadTimeoutError('slow'))",
+    "Max retries exceeded with url: /quote/^GSPC?name=«Ada»",
     "Max retries exceeded with url: /?name=«Ada»",
     "Invalid URL 'people?name=«Ada»': No scheme supplied.",
     "Client error '404 Not Found' for url 'http://crm/p?name=«O'Hara»&a[0]=«1»'\nFor more information",
@@ -37,6 +38,11 @@ MESSAGES = [
     "1 validation error:\n  {'type': 'missing', 'loc': ('age',), 'msg': 'Field required', 'input': «{'n': 'Ada'}»}\n",
     "[{'type': 'a', 'loc': (), 'msg': 'No', 'input': «'Ada'»}, {'type': 'b', 'loc': (), 'msg': 'No', 'input': «7»}]",
     '[{"type":"missing","loc":["age"],"msg":"Field required","input":«{"n":"Ada"}»}]',
+    '[\n  {\n    "msg": "No",\n    "input": «"Ada"»,\n    "url": "https://e/v"\n  }\n]',
+    '[\n  {\n    "msg": "No",\n    "input": «{\n      "n": "Ada"\n    }»\n  },\n'
+    '  {\n    "msg": "No",\n    "input": «"Ada»',
+    "[{'input': «{'n': 'Ada',\n            'x': 1}»,\n  'loc': ('age',),\n  'msg': 'No'},\n"
+    " {'input': «'Ada'», 'loc': ()}]",
     "Command # 2 (HSET «guest:7 name Ada (King)») of pipeline caused error: WRONGTYPE",
     "Command # 2 (JSON.SET «guest:7 $ {\n'name': 'Ada'}») of pipeline caused error: OOM",
     f"Command # 2 (SET «{'Ada ' * 100}King») of pipeline caused error: OOM",
@@ -54,6 +60,8 @@ UNCHANGED = [
     "fetch(`/people?name=${name}`); get('/people?name=' + name); get('/people?name=%s' % name)",
     "no answer from <url>?page=<n> or /people?…",
     "convert(text, input_value=text)",
+    r"""re.compile(r"^/items/?id=(\d+)&(?P<rest>.*)"); text.match(/(?<=a)b/)""",
+    "fetch(`/people?name=${name}&page=${page + 1}`); return user.ok?n=>n+1:user?role===1:0;",
     "Command # 1 (EXEC) of pipeline caused error: aborted (twice)",
     "Command '['convert', 'ada.png']' returned non-zero exit status 1.",
 ]

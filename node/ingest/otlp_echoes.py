@@ -93,15 +93,22 @@ def _find_failure(new: _Report, known: dict[_Report, _Failure]) -> _Failure | No
     for each in dict.fromkeys([*neighbours, *list(known)[-_COMPARED:]]):
         if _is_same_failure(new, known[each]):
             return known[each]
-    # A span ends before its parent, so it arrives first. Whatever the parent reports has come up from it.
+    # Whatever a parent reports after its child has come up from that child.
     return next((known[each] for each in neighbours if each.parent == new.span), None)
 
 
 def _is_same_failure(new: _Report, failure: _Failure) -> bool:
     own = [each for each in failure if (each.signal, each.event_name) == (new.signal, new.event_name)]
     if own:
-        return _is_further_up(new, own[-1])
+        return _is_further_up(new, own[-1]) or all(_encloses(each, new) for each in own)
     return not any(_is_logged_before(new, each) or _is_logged_before(each, new) for each in failure)
+
+
+def _encloses(outer: _Report, inner: _Report) -> bool:
+    """Whether a span that arrived earlier lies around `inner`. A batch groups its spans by library, not by time."""
+    if not outer.started or not inner.started or outer.parent == inner.parent:
+        return False
+    return outer.span == inner.parent or (outer.started <= inner.started and inner.time < outer.time)
 
 
 def _is_logged_before(log: _Report, span: _Report) -> bool:

@@ -63,6 +63,15 @@ def test_each_failure_counts_once_and_a_repeated_batch_gets_the_same_answers(sto
         assert find_counted(echoes, reports) == counted
 
 
+@pytest.mark.parametrize(
+    ("children", "expected"), [([(2, 1)], 1), ([(3, 2), (2, 1)], 1), ([(2, 1), (3, 1), (4, 1)], 3)]
+)
+def test_the_span_of_the_server_may_precede_its_children_in_a_batch(children, expected):
+    inner = [event(number, parent) for number, parent in children]
+    server = event(1, 9, started=1)
+    assert sum(find_counted(Echoes(), [server, *inner])) == expected
+
+
 def test_event_name_may_be_an_attribute():
     _, item, _ = server = log(1)
     item["attributes"] += attributes({"event.name": SERVER})

@@ -23,7 +23,7 @@ def with_quiet_line(body: str, status: IssueStatus, *, is_closed: bool = False) 
     if status.closes and not is_closed:
         line += (
             f" **This issue will close on {long_date(status.closes)}**, seven days after this notice, "
-            "unless the error occurs again or somebody comments."
+            "unless the error occurs again or somebody comments or adds a label."
         )
     return replace_status(body, f"{line} {hide_status(status)}")
 

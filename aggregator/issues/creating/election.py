@@ -8,7 +8,7 @@ believe to be first.
 """
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
@@ -96,6 +96,12 @@ class Troubles:
         """Why this node stands back from a repository now; None: it does not."""
         name = repository.lower()
         return self.known.get(name) if elapsed < self._until.get(name, 0.0) else None
+
+    def stop_standing_back(self, taken: Container[str], elapsed: float) -> None:
+        """An operator has asked for a run. Another node files for the repositories in `taken`, so these must wait."""
+        for name, until in self._until.items():
+            if name not in taken:
+                self._until[name] = min(until, elapsed)
 
     def forget_outage(self, repository: str, interval: float, elapsed: float) -> None:
         """Another node files. If this one did not have to take over at the last tick, the outage is over."""

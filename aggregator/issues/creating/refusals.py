@@ -16,6 +16,7 @@ _CERTAIN = LASTING | {Reason.REJECTED, Reason.GONE, Reason.LOCKED}
 # These usually pass, so they count only after several attempts in a row.
 _PASSING = frozenset({Reason.RATE_LIMITED, Reason.GITHUB_AWAY, Reason.OUTCOME_UNKNOWN})
 _ATTEMPTS = 3
+_LOST_ATTEMPTS = 2  # After a lost answer, the next attempt waits for ten minutes.
 
 _Place = tuple[str, str]  # repository and group
 
@@ -33,7 +34,8 @@ class _Attempts(NamedTuple):
 
     @property
     def is_lasting(self) -> bool:
-        return self.last.reason in _CERTAIN or self.number >= _ATTEMPTS
+        needed = _LOST_ATTEMPTS if self.last.reason is Reason.OUTCOME_UNKNOWN else _ATTEMPTS
+        return self.last.reason in _CERTAIN or self.number >= needed
 
 
 class Refusals:

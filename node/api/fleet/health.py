@@ -22,7 +22,7 @@ NOBODY_ANSWERS = "no other machine answers"
 JOIN_AGAIN = (
     "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
 )
-TRY_AGAIN = "remove the cause; then wait for the next run, or run `aggregator bundle --now`"
+TRY_AGAIN = "correct what GitHub objects to, and then run `aggregator bundle --now`"
 
 
 def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:

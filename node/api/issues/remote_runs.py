@@ -74,6 +74,8 @@ class RemoteRuns:
 async def run_everywhere(services: Services) -> Summary:
     """Raises `StoreError`."""
     cluster, me = services.cluster, services.context.peer
+    taken = cluster.election.find_filers() if cluster else {}
+    services.issues.github.troubles.stop_standing_back(taken, services.context.clock.elapsed())
     places = cluster.election.find_filers() if cluster else {}
     filers = set(places.values())
     vacant = [each for each in services.filers.find_obstacles() if each.repository not in places]

@@ -214,6 +214,22 @@ async def test_other_node_quotes_what_github_tells_the_filer(
 
 
 @pytest.mark.long
+async def test_run_that_an_operator_asks_for_tries_again_after_a_refusal(
+    tmp_path: Path, founded: Founded, hub: Hub
+) -> None:
+    async with fleet(founded, hub, tmp_path, "alice") as some:
+        path, alice = f"{some.hub.base}/issues", some[await some.leader()]
+        some.hub.fault("STA-04", path=path)
+        await due(some, 1)
+        assert not (await alice.bundle()).created
+        some.hub.steer("/faults", {"path": path}, method="DELETE")
+        assert not (await alice.bundle()).created  # The node stands back.
+        asked = await trio.to_thread.run_sync(lambda: alice.control.bundle(dry_run=False, fleet=True))
+        assert (asked.created, asked.problems) == (1, [])
+        assert not any("cannot create issues" in each for each in (await alice.status()).warnings)
+
+
+@pytest.mark.long
 async def test_stopped_node_is_shown_as_left_and_not_as_failed(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

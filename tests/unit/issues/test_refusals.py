@@ -32,10 +32,13 @@ def test_certain_refusal_counts_at_once_and_keeps_its_words_while_the_node_waits
     assert list_failures(refusals, outcome(reason)) == ["no"]
 
 
-@pytest.mark.parametrize("reason", [Reason.RATE_LIMITED, Reason.OUTCOME_UNKNOWN, Reason.GITHUB_AWAY])
-def test_passing_fault_counts_at_the_third_attempt(reason):
+@pytest.mark.parametrize(
+    ("reason", "attempts"),
+    [(Reason.RATE_LIMITED, 3), (Reason.OUTCOME_UNKNOWN, 2), (Reason.GITHUB_AWAY, 3)],
+)
+def test_passing_fault_counts_only_after_several_attempts(reason, attempts):
     refusals = Refusals()
-    for start in (0.0, 600.0, 1200.0):
+    for start in (0.0, 600.0, 1200.0)[:attempts]:
         assert refusals.list_lasting() == []
         refusals.learn([outcome(reason, "later", 600.0)], DUE, start)
         # A run that only waits is no attempt. The client repeats the words of a rate limit.

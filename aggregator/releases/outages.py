@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from aggregator.counts.sums import Sum
 from aggregator.counts.trend import Part
-from aggregator.issues.due.periods import TOGETHER
+from aggregator.issues.due.periods import TOGETHER, overlaps_outage
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.life.release_order import Release
 from aggregator.issues.outages.finding import FEWEST, find_beginning
@@ -154,9 +154,7 @@ class OutageJudge:
 
 
 def _is_during(part: Part, cover: Cover | None) -> bool:
-    if cover is None:
-        return False
-    return part.counted.last >= cover.since - TOGETHER and not 0 < cover.until < part.counted.first
+    return cover is not None and overlaps_outage(cover, part.counted)
 
 
 def _begin_together(parts: Mapping[str, Sequence[Part]]) -> bool:

@@ -49,8 +49,10 @@ def total_during(
     days: list[Total] = []
     for signature in signatures:
         selected = select_sums(ledger.sums(signature), counts)
-        sums += [each for each in selected if each.cause == cover.cause and _overlaps(cover, each)]
-        days += [day for _, day in select_days(history.days(signature), counts) if _overlaps(cover, day)]
+        sums += [each for each in selected if each.cause == cover.cause and overlaps_outage(cover, each)]
+        days += [
+            day for _, day in select_days(history.days(signature), counts) if overlaps_outage(cover, day)
+        ]
     total = yield from add_sums(sums)
     if total is None and days:
         total = yield from combine(days)
@@ -59,7 +61,7 @@ def total_during(
     return total
 
 
-def _overlaps(cover: Cover, counted: Tally | Total) -> bool:
+def overlaps_outage(cover: Cover, counted: Tally | Total) -> bool:
     return counted.last >= cover.since - TOGETHER and not 0 < cover.until < counted.first
 
 

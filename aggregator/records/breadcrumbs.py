@@ -84,7 +84,7 @@ def _outline_program(text: str) -> str:
 
 
 def _outline_query(text: str) -> str:
-    """SQL without any strings, numbers or comments. Other queries, such as those of MongoDB, have no outline."""
+    """SQL without any strings, numbers or comments. Any other query, such as a MongoDB query, has no outline."""
     if not _STATEMENT.match(text):
         return ""
     # In MySQL and SQLite, double quotes may enclose a string. They enclose names if the table has them, too.

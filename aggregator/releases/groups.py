@@ -147,7 +147,7 @@ class ReleaseReview:
         return changes
 
     def compare(self, release: Release, changes: Changes) -> Slowly[OtherErrors]:
-        """The other errors of a release, beside those of its baseline and of the previous release."""
+        """The known and the unseen errors of a release, with their counts in the baseline and the previous release."""
         order = self.orders[release.service]
         previous, baseline = order.find_previous(release), order.find(self.find_baseline(release).name)
         entries = yield from self._sort_entries([release, baseline] if baseline else [release])

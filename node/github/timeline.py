@@ -1,4 +1,4 @@
-"""Who labelled, assigned or reopened an issue or set its milestone, and the pull requests that refer to it."""
+"""Reads the timeline of an issue: its labels, milestones, assignments, reopenings and linked pull requests."""
 
 from datetime import datetime
 from functools import partial

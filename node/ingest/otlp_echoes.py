@@ -88,7 +88,7 @@ def _read_report(record: ErrorRecord, item: Map, signal: Signal) -> _Report:
 
 
 def _find_failure(new: _Report, known: dict[_Report, _Failure]) -> _Failure | None:
-    """The failure that `new` reports again. Those of neighbouring spans are tried first."""
+    """The failure that `new` reports again. The failures of neighbouring spans are tried first."""
     neighbours = [each for each in known if _are_neighbours(new, each)][-_COMPARED:]
     for each in dict.fromkeys([*neighbours, *list(known)[-_COMPARED:]]):
         if _is_same_failure(new, known[each]):

@@ -47,9 +47,8 @@ class OutageService:
         self._lock = trio.Lock()
         self._read_sample = read_sample
         self._tried: dict[str, float] = {}  # elapsed seconds, by outage
-        self._words: dict[
-            str, tuple[str, float]
-        ] = {}  # what `read_cause` found, and when it may try again
+        # For each cause, `read_cause` keeps its words and the elapsed time of the next attempt.
+        self._words: dict[str, tuple[str, float]] = {}
 
     async def review(self) -> None:
         """Errors leave last, because those that come back together are the next outage."""

@@ -56,7 +56,8 @@ def list_owners(work: Work, issue: Issue) -> Names:
 
 def begin_additions(work: Work, issue: Issue) -> Steps[None]:
     work.retry.unfinished, work.retry.tries_left = issue, TRIES
-    if not is_app(issue.author):  # GitHub cannot tell our labels from those of the token's owner.
+    # With a personal token, GitHub credits the fleet's labels to the token's owner.
+    if not is_app(issue.author):
         labels = render.labels(work.task.bundle, work.settings)[:_RECORDED_LABELS]
         value = Labelled(issue.number, labels)
         yield from save_decision(kinds.LABELS, work.task.group, issue.repository, value=value)

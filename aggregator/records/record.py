@@ -89,6 +89,7 @@ class _Common(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     handled: bool = False
     ended: bool = False  # the error ended the process
     at_least: bool = False  # the sender drops repeats of an error without counting them
+    foreign: bool = False  # it comes from the log of another machine, or of an earlier boot
     count: int = 1
     time: float | str | None = None  # Unix seconds, or RFC 3339; None: when the node received it
 
@@ -137,6 +138,8 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     context: dict[str, Any] = {}
     id: str = ""  # the client gives it to the program; it may not be unique
     log_fields: dict[str, str] = {}  # the fields of the log call, and the arguments of the task
+    # How the machine was doing. `disk` is the usage of its fullest local disk in percent, such as "98".
+    machine_facts: dict[str, str] = {}
 
     def check(self) -> Self:
         _Common.check(self)

@@ -62,6 +62,7 @@ def make_key(sent: Sent, stack: bytes, user: int) -> tuple[int, int, int]:
         sent.handled,
         sent.ended,
         sent.at_least,
+        sent.foreign,
         tuple(sent.fingerprint),
     )
     texts = (

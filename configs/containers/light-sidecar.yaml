@@ -35,6 +35,8 @@ spec:
             - {name: AGGREGATOR_SPOOL, value: /aggregator/spool}
             - {name: AGGREGATOR_NODE_DIRECTORY, value: /data/state}
             - {name: CREDENTIALS_DIRECTORY, value: /secrets}
+            - name: AGGREGATOR_NODE_NAME  # default: the pod name, which does not say which machine is faulty
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
           startupProbe:                   # also passes if no full node answers
             exec:
               command: [test, -S, /aggregator/run/ingest.sock]

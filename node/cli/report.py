@@ -47,7 +47,7 @@ def report(
         "handled": True,
         "count": count,
         "time": time.time(),
-        "context": {"host": socket.gethostname()} | parse_context(context or []),
+        "context": {"host": cli.loaded.config.node.machine_name} | parse_context(context or []),
     }
     given = {
         "type": kind,

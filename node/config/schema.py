@@ -6,6 +6,7 @@ The decisions in `aggregator/issues/` see only `FilingSettings`, which `settings
 The effect of a setting that only tests change begins with "For tests"; the documentation leaves it out.
 """
 
+import os
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal, NamedTuple, get_args
 
@@ -14,6 +15,7 @@ from msgspec.structs import fields
 
 from aggregator import limits
 from aggregator.issues.task import FilingSettings
+from aggregator.state import MACHINE_CHARS
 from node.config.values import (
     ChatAddresses,
     Days,
@@ -21,6 +23,7 @@ from node.config.values import (
     Interval,
     ListenAddress,
     Lookback,
+    MachineName,
     NodeAddress,
     Pause,
     Price,
@@ -66,6 +69,15 @@ class Node(Struct, frozen=True):
         "/var/lib/error-aggregator, and other accounts use $XDG_STATE_HOME/error-aggregator.",
     ] = ""
     service_default: Annotated[Text, "Service name for errors that are reported without a service."] = ""
+    name: Annotated[
+        MachineName,
+        "Name of this machine in the fleet. If empty, it is the host name. A node in a container should be given "
+        f"the name of its host. Only the first {MACHINE_CHARS} characters are used.",
+    ] = MachineName("")
+
+    @property
+    def machine_name(self) -> str:
+        return (self.name or os.uname().nodename)[:MACHINE_CHARS]
 
 
 class Ingest(Struct, frozen=True):

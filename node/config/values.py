@@ -224,6 +224,20 @@ class Price(str):
         return super().__new__(cls, ",".join(found.groups()) if found else "")
 
 
+class MachineName(str):
+    """The name of a machine, or empty. It may be as long as a DNS name, because Kubernetes allows that."""
+
+    longest = 253
+
+    def __new__(cls, given: object) -> Self:
+        name = str(given)
+        if len(name) > cls.longest or " " in name or not name.isprintable():
+            raise ValueError(
+                f'expected a name such as "gpu-7", with at most {cls.longest} printable characters and no spaces'
+            )
+        return super().__new__(cls, name)
+
+
 class TransportAddress(str):
     """Where other nodes reach this one."""
 

@@ -5,7 +5,6 @@ bounded memory, and the work rests most of the time. A record that finds no allo
 """
 
 import itertools
-import os
 import secrets
 import time
 import zlib
@@ -21,7 +20,6 @@ from aggregator.records.personal import USER_HASH, redact_personal
 from aggregator.records.record import BadRecord, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import make_private
-from aggregator.state import MACHINE_CHARS
 from aggregator.state.erasures import Erasures, milliseconds
 from aggregator.steps import Slowly
 from node.clock import PAUSE, Slice
@@ -76,7 +74,7 @@ class OccurrenceKeeper:
         ] = {}  # the latest errors beyond `FIRST`, with their times, the oldest first
         self._cpu = Allowance(STRETCH, 1 / SHARE)
         self._serials = itertools.count(secrets.randbelow(SERIALS))
-        self._machine = os.uname().nodename[:MACHINE_CHARS]
+        self._machine = settings.config.node.machine_name
         self._added = trio.Event()
         self._paused_until = 0.0
         settings.on_reload(store.on_reload)

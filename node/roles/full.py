@@ -101,7 +101,7 @@ async def build(
     context = Context(settings, store, clock, identity.peer)
 
     state = await open_state(store, identity.peer, clock)
-    await state.publish_machine_name()
+    await state.publish_machine_name(settings.config.node.machine_name)
     settings.follow_fleet(state.shared)
     known = Knowledge(counts.ledger, counts.history, state.shared)
     github = GitHubAccess(settings, clock)

@@ -1,7 +1,6 @@
 """A light node on one page. It counts the errors of its machine, and hands them to any full node."""
 
 import contextlib
-import os
 import socket
 from collections.abc import AsyncGenerator
 from functools import partial
@@ -10,7 +9,7 @@ import structlog
 import trio
 
 from aggregator.issues.knowledge import Knowledge
-from aggregator.state import MACHINE_CHARS, Decision, SharedState, kinds
+from aggregator.state import Decision, SharedState, kinds
 from node.api.light_state import LightState
 from node.api.on_demand import Serve
 from node.api.services import LightServices
@@ -20,6 +19,7 @@ from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.cluster.unattended import Joiner
 from node.config import Config, Places
 from node.config.live import LiveSettings
+from node.config.schema import Node
 from node.context import Context
 from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
@@ -44,7 +44,8 @@ async def run_role(
     config = settings.local.config
     identity, fleet, _, counts = await open_machine(settings, store, clock, paths, joiner)
     context = Context(settings, store, clock, identity.peer)
-    known = Knowledge(counts.ledger, counts.history, make_own_state(identity.peer))
+    own_state = make_own_state(identity.peer, config.node.machine_name)
+    known = Knowledge(counts.ledger, counts.history, own_state)
     sender = LightSender(context, paths.directory, identity, fleet, counts) if fleet else None
     naming = sender.patterns if sender else None
     ingest = IngestService(
@@ -120,12 +121,10 @@ async def _serve_metrics(
     await serve_port(address, LightMetrics(services), task_status)
 
 
-def make_own_state(peer: str) -> SharedState:
+def make_own_state(peer: str, name: str = "") -> SharedState:
     """A light node has no shared state besides the name of its machine."""
-    shared = SharedState()
-    shared.put_decision(
-        Decision(*kinds.MACHINE.change(peer, value=os.uname().nodename[:MACHINE_CHARS]), 1, peer)
-    )
+    shared, name = SharedState(), name or Node().machine_name
+    shared.put_decision(Decision(*kinds.MACHINE.change(peer, value=name), 1, peer))
     return shared
 
 

@@ -80,9 +80,9 @@ class StateStore:
             await self._store.commit([keep_current(peers, until)])
             self._archive.on_indexed(peers)
 
-    async def publish_machine_name(self) -> None:
-        """Tell the fleet the host name of this machine, if that has changed. Raises nothing."""
-        name = os.uname().nodename[:MACHINE_CHARS]
+    async def publish_machine_name(self, name: str = "") -> None:
+        """Tell the fleet the name of this machine, by default its host name, if it has changed. Raises nothing."""
+        name = name or os.uname().nodename[:MACHINE_CHARS]
         if not name.isprintable() or name in ("", self.shared.read(kinds.MACHINE, self._peer)):
             return
         try:

@@ -4,7 +4,6 @@ Without a name they read records as JSON lines from standard input, need no node
 """
 
 import codecs
-import os
 import secrets
 import sys
 import time
@@ -297,5 +296,5 @@ def bundle_of(record: ErrorRecord, signed: Signed, now: float, config: Config) -
         generation=0,
         since=now,
         total=total,
-        machines=(os.uname().nodename,),
+        machines=(config.node.machine_name,),
     )

@@ -1,7 +1,6 @@
 """`aggregator init`: set up this machine, as the first one of a fleet."""
 
 import os
-import socket
 import time
 from pathlib import Path
 
@@ -58,9 +57,8 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
     fleet = fleet_file.load_fleet(directory, node.peer)
     if fleet is None:
         expect_new_database(directory)
-    fleet = fleet or make_fleet(
-        directory, node, (name or socket.gethostname())[:64], seconds, time.time()
-    )
+    name = name or cli.loaded.config.node.machine_name
+    fleet = fleet or make_fleet(directory, node, name[:64], seconds, time.time())
     make_config(config)
     created = [str(each) for each in missing if each.exists()]
     is_new, running = directory / fleet_file.NAME in missing, is_running(cli)

@@ -2,7 +2,6 @@
 
 import io
 import os
-import socket
 import stat
 import sys
 import tempfile
@@ -82,7 +81,7 @@ def describe_node(cli: Cli) -> Manifest:
         format=FORMAT,
         release=__version__,
         at=time.time(),
-        machine=socket.gethostname(),
+        machine=cli.loaded.config.node.machine_name,
         node=node.peer,
         fleet=fleet.name if fleet else "",
         files=files,

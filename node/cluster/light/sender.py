@@ -1,7 +1,6 @@
 """Hands the pages, samples and check-ins of a light node to the full nodes. Between calls it holds no link."""
 
 import math
-import os
 import random
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
@@ -21,7 +20,6 @@ from aggregator.cluster.light.trouble import (
     explain_silence,
 )
 from aggregator.counts.page import PageKey, horizon_at, keep_seconds
-from aggregator.state import MACHINE_CHARS
 from node.cluster.fleet_file import FleetFile
 from node.cluster.light.call_round import CallRound, OpenCall
 from node.cluster.light.credentials import Credentials
@@ -69,7 +67,8 @@ class LightSender:
         """Raises `StoreError`."""
         self._context, self._ledger, self._open_call = context, counts.ledger, open_call
         self._credentials = Credentials(directory, identity, file)
-        config, now, name = context.settings.local.config, context.clock.now(), os.uname().nodename
+        config, now = context.settings.local.config, context.clock.now()
+        name = config.node.machine_name
         self._is_enabled = config.network.enabled
         self._keep = keep_seconds(config.bundle.lookback)
         self._state = context.store.read_nowait(lambda db: read_sender_state(db, identity.peer, file.id))
@@ -79,7 +78,7 @@ class LightSender:
         self._erased: set[str] = set()  # signatures that have had no sample since the last order
         self.check_ins = WaitingCheckIns(context.store, lambda: self._on_new_errors({}))
         self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
-        self._deliveries.on_start(name[:MACHINE_CHARS] if name.isprintable() else "", now, erases=True)
+        self._deliveries.on_start(name if name.isprintable() else "", now, erases=True)
         self._set_seeds()
         self._saved = b""
         self._logged_loss = self._deliveries.lost

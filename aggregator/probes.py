@@ -10,6 +10,7 @@ import re
 
 from msgspec.structs import replace
 
+from aggregator.machines.wordings import match_wording
 from aggregator.output.http_status import PHRASES, has_phrase, is_labelled
 from aggregator.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord, complete
@@ -104,8 +105,8 @@ def _identify(record: ErrorRecord) -> Slowly[object]:
         if len(message) > (READ if index < WHOLE_MESSAGES else READ // 4) or "Traceback (" in message:
             return None
     signed, statement = yield from read_statement(record, "")
-    cause = yield from find_cause(record)
-    return replace(statement, title=""), signed.related_key, severity_of(record), cause.hash
+    cause, wording = (yield from find_cause(record)), match_wording(record)
+    return replace(statement, title=""), signed.related_key, severity_of(record), cause.hash, wording
 
 
 def _find_reserved(record: ErrorRecord) -> Slowly[frozenset[str] | None]:

@@ -67,7 +67,7 @@ LAYERS = (
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github", "occurrences"},
-    {"patterns", "schedules"},
+    {"machines", "patterns", "schedules"},
     {"issues"},
     {"notify", "probes", "releases", "search"},
     {"ci"},

@@ -10,7 +10,16 @@ from typing import TypeVar
 from aggregator import limits
 from aggregator.counts.day import Day
 from aggregator.counts.sightings import Sightings
-from aggregator.counts.summary import Brief, Counts, ErrorSummary, Kind, Owner, Rank, add_count
+from aggregator.counts.summary import (
+    FAULT_KEY,
+    Brief,
+    Counts,
+    ErrorSummary,
+    Kind,
+    Owner,
+    Rank,
+    add_count,
+)
 from aggregator.counts.tally import ServiceFilter, Tally, group_of
 from aggregator.steps import Slowly, finish
 
@@ -26,6 +35,7 @@ class Summaries:
         self.since = since
         self.unsaved: set[str] = set()  # signatures
         self.unsaved_releases = Sightings()
+        self.faults: set[str] = set()  # the signatures of machines' faults, also in the history
         self._errors: dict[str, ErrorSummary] = {}
         self._memory = Counter[Owner]()
         self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
@@ -280,6 +290,7 @@ class Summaries:
             self._unranked.remove(signature)
             self._set_rank(signature, error, None, 0)
             del self._errors[signature]
+            self.faults.discard(signature)
             discard(self._groups, error.group, signature)
             if error.group not in self._groups:
                 self._larger.discard(error.group)
@@ -310,6 +321,8 @@ class Summaries:
 
     def _insert(self, signature: str, error: ErrorSummary) -> ErrorSummary:
         self._errors[signature] = error
+        if error.related_key == FAULT_KEY:
+            self.faults.add(signature)
         self._groups.setdefault(error.group, set()).add(signature)
         if error.group != signature or error.undercounted:
             self._larger.add(error.group)

@@ -14,6 +14,10 @@ from aggregator.counts.tally import Tally, Total
 
 T = TypeVar("T")
 
+FAULT_KEY = (
+    "fault"  # This `related_key` marks a machine's fault. Unlike a cause, it stays in the history.
+)
+
 TITLES = 16  # that a search covers
 NAMES = 32  # releases, environments or machines; with more, a filter reads the sums
 ERROR_BYTES = 1_500  # of memory for one summary and its indexes, without texts and counts

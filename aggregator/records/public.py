@@ -19,7 +19,7 @@ from aggregator.records.variables import OWN_LIBRARY, withhold_variables
 from aggregator.redact import REDACTED, hide_quoted_values
 
 # The node makes these records itself: the first part of their fingerprint, and their field in the context.
-_NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job"}
+_NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job", "machine-fault": "machine_fault"}
 # One of these fields of `sender` shows that a record came through the socket or the spool.
 _OWN_ENTRANCES = frozenset(("pid", "spooled", "repeated"))
 

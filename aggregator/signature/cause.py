@@ -6,6 +6,8 @@ A signature contains the callers and masks the host. A cause does the opposite. 
 2. a full disk
 3. the type, masked message and function of the innermost exception
 
+The cause of a machine's fault is its kind, so five machines with a GPU fault form an outage.
+
 An error of a browser extension shares its cause with no other error. Its hash has a mark, by which every node knows
 from the counts alone that the error gets no issue. Older nodes store and forward that hash like any other.
 
@@ -27,6 +29,7 @@ from aggregator.signature.s1 import (
     digest,
     find_chain,
     find_missing,
+    is_fault,
     template_of,
     type_of,
 )
@@ -94,6 +97,9 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
     # A runner shares neither disk nor host with the fleet.
     if record.fingerprint[:1] in ([CI_FINGERPRINT], [JOB_FINGERPRINT]):
         return Cause()
+    if is_fault(record):
+        text = f"several machines have a {record.fingerprint[1]}"
+        return Cause(digest([text], HASH_BYTES), text)
     if is_from_extension(record):
         lines = (yield from describe(record)).lines
         return Cause(EXTENSION_MARK + digest([text for _, text in lines], HASH_BYTES))

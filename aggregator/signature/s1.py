@@ -25,9 +25,11 @@ from unicodedata import normalize
 
 import msgspec
 
+from aggregator.counts.summary import FAULT_KEY
+from aggregator.counts.tally import TITLE_BYTES, clip
 from aggregator.output.http_status import find_status
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
-from aggregator.redact import REDACTED, redact_for_signature, redact_text
+from aggregator.redact import REDACTED, redact_for_signature, redact_public, redact_text
 from aggregator.redact.sql import mask_sql
 from aggregator.signature import browsers, minified
 from aggregator.signature.ci_title import make_ci_title
@@ -39,9 +41,11 @@ from aggregator.signature.title import make_title, name_file, name_place
 from aggregator.signature.top_level import without_top_level
 from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
 from aggregator.steps import Slowly, finish
+from aggregator.text import one_line
 
 VERSION = "s1"
 CI_FINGERPRINT = "github-actions"  # its first part
+FAULT_FINGERPRINT = "machine-fault"  # The kind of fault and a hash of the machine's name follow.
 WHOLE_MESSAGES = 4  # of a chain; less is read of the others, so that a record costs little
 FRAMES_AT_ONCE = 32
 NAME_BYTES = 16
@@ -116,6 +120,11 @@ def is_ci_job(record: ErrorRecord) -> bool:
     return record.fingerprint[:1] == [CI_FINGERPRINT] and not record.exceptions
 
 
+def is_fault(record: ErrorRecord) -> bool:
+    """Whether a node has made this record about its own machine."""
+    return record.fingerprint[:1] == [FAULT_FINGERPRINT] and len(record.fingerprint) == 3
+
+
 def describe(record: ErrorRecord) -> Slowly[Description]:
     if has_exception(record):
         described = yield from _describe_chain(record, find_chain(record.exceptions))
@@ -158,7 +167,9 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
     name = f"{VERSION}-{_hash_fingerprint(fingerprint, default) if fingerprint else default}"
     group = described.missing.group if described.missing and not fingerprint else name
     related_key = ""
-    if module or function:
+    if is_fault(record):
+        related_key = FAULT_KEY
+    elif module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     yield
     title, where = _choose_title(unwrap_celery(record), described)
@@ -169,6 +180,8 @@ def _choose_title(record: ErrorRecord, described: Description) -> tuple[str, str
     """The title, and the place that it names."""
     if is_ci_job(record):
         return make_ci_title(record.type_name, record.message), ""
+    if is_fault(record):  # The message is the evidence, which differs between reports.
+        return clip(one_line(redact_public(record.type_name)), TITLE_BYTES), ""
     index, place = find_telling(record), described.place
     kind = record.exceptions[index].type if index else record.type_name
     if index and (path := locate(record, find_chain(record.exceptions, index))[1]):

@@ -1,0 +1,62 @@
+"""The error that a node reports about its own machine, such as "gpu-7 has a GPU fault".
+
+Its signature depends only on the machine's name and the kind of fault. So nodes with one name report one error, and
+every node can look up the faults of a machine in the counts that it has.
+"""
+
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import NamedTuple
+
+from aggregator.counts.tally import Seen
+from aggregator.machines.wordings import FaultKind
+from aggregator.records.record import ErrorRecord
+from aggregator.signature import sign
+from aggregator.signature.cause import JOB_FINGERPRINT
+from aggregator.signature.s1 import CI_FINGERPRINT, FAULT_FINGERPRINT, digest
+
+_MACHINE_BYTES = 8  # of the hash of a machine's name
+
+
+class FaultEvidence(NamedTuple):
+    kind: FaultKind
+    error: Seen  # This error had the wording.
+    first: float  # Unix seconds
+    last: float
+    machine_facts: Mapping[str, str]
+
+
+def may_be_evidence(record: ErrorRecord) -> bool:
+    """Whether a record is about the machine whose node counts it."""
+    origin = record.fingerprint[0] if record.fingerprint else ""
+    return not record.foreign and origin not in (CI_FINGERPRINT, JOB_FINGERPRINT, FAULT_FINGERPRINT)
+
+
+def describe_fault(machine: str, kind: FaultKind) -> str:
+    return f"{machine} has a {kind.value}"
+
+
+def make_fault_record(machine: str, evidence: FaultEvidence) -> ErrorRecord:
+    """The record has no release, because no release causes or fixes a fault."""
+    return ErrorRecord(
+        type=describe_fault(machine, evidence.kind),
+        message=evidence.error.title,
+        severity="critical",
+        service=evidence.error.service,
+        environment=evidence.error.environment,
+        fingerprint=_make_fingerprint(machine, evidence.kind),
+        time=evidence.first,
+        context={"machine_fault": {"evidence": evidence.error.signature}},
+        machine_facts=dict(evidence.machine_facts),
+    )
+
+
+@lru_cache(maxsize=4_096)
+def sign_fault(machine: str, kind: FaultKind) -> str:
+    """Return the signature of a machine's fault, which is also its group."""
+    return sign(ErrorRecord(message="", fingerprint=_make_fingerprint(machine, kind))).name
+
+
+def _make_fingerprint(machine: str, kind: FaultKind) -> list[str]:
+    # The name is hashed, because redaction might change a host name in a stored sample.
+    return [FAULT_FINGERPRINT, kind.value, digest([machine.casefold()], _MACHINE_BYTES)]

@@ -1,0 +1,76 @@
+"""The short table of messages that a healthy machine does not cause.
+
+A wording counts only at the beginning of a message, so an error that quotes a web page or the answer of another
+service accuses no machine. These similar messages are left out on purpose:
+
+| message | usual reason |
+|---|---|
+| Xid 13, 31, 43, 63 and 94; `an illegal memory access` | the program, or an event that needs no reset |
+| `Driver/library version mismatch` | one bad image, on healthy hosts |
+| `I/O error` on a loop, network or optical device | a file, a server or a medium |
+| `Input/output error`, `Read-only file system` | a closed terminal, or the setting of a container |
+"""
+
+import re
+from enum import Enum
+
+from aggregator.records.record import MESSAGE, ErrorRecord, bare_name
+
+FULL_PERCENT = 98
+
+
+class FaultKind(Enum):
+    """The value completes the sentence "gpu-7 has a". It is part of the fault's signature, so it must not change."""
+
+    GPU = "GPU fault"
+    DISK = "disk fault"
+    FULL_DISK = "full disk"
+
+
+# According to NVIDIA's catalogue, these Xids need a reset of the GPU or a reboot.
+_XIDS = "46|48|62|64|74|79|95|109|110|119|120|136|140|143|155|156|158"
+_DISK = r"(?:sd[a-z]|x?vd[a-z]|nvme\d|mmcblk\d|md\d|dm-\d)"
+
+# These are the messages that `aggregator.output.kernel` makes of the kernel's lines.
+_KERNEL_WORDINGS = (
+    (FaultKind.GPU, re.compile(rf"NVRM: Xid of type '(?:{_XIDS})'")),
+    (FaultKind.GPU, re.compile(r"NVRM: RmInitAdapter failed")),
+    (FaultKind.GPU, re.compile(r"amdgpu: uncorrectable hardware error")),
+    (FaultKind.DISK, re.compile(rf"(?:I/O|critical medium) error, dev {_DISK}")),
+    (FaultKind.DISK, re.compile(r"nvme: (?:controller is down|Device not ready)")),
+    (FaultKind.DISK, re.compile(r"RAID: disk failure(?! on (?:loop|nbd|rbd))")),
+    (FaultKind.DISK, re.compile(rf"\S{{1,9}} \({_DISK}\S{{0,32}}\): Remounting filesystem read-only")),
+    (FaultKind.DISK, re.compile(rf"XFS \({_DISK}\S{{0,32}}\): Filesystem has been shut down")),
+)
+
+# A logged or printed message may begin with the type of its exception.
+_TYPE = r"(?:(?:[\w.]{0,40}\.)?(?:Runtime|Accelerator)Error: )?"
+_CUDA = re.compile(rf"{_TYPE}CUDA error: uncorrectable (?:ECC|NVLink) error")
+_LOST_GPU = re.compile(rf"{_TYPE}Unable to determine the device handle for GPU")
+# PyTorch raises the first two types, and log lines have the others. Any other type has relayed the text.
+_CUDA_TYPES = ("RuntimeError", "AcceleratorError", "Error", MESSAGE)
+
+
+def match_wording(record: ErrorRecord) -> FaultKind | None:
+    """Return the fault whose wording a record has in its message or in the message of a cause.
+
+    A wording alone is not yet evidence: see `aggregator.machines.faults.may_be_evidence` and `FULL_PERCENT`.
+    """
+    for kind, wording in () if record.exceptions else _KERNEL_WORDINGS:
+        if wording.match(record.message):
+            return kind
+    types = [record.type_name, *(each.type for each in record.exceptions[1:])]
+    messages = [record.message_of(index).lstrip() for index in range(len(types))]
+    if any(map(_reports_gpu_fault, types, messages)):
+        return FaultKind.GPU
+    return FaultKind.FULL_DISK if any(map(_reports_no_space, messages)) else None
+
+
+def _reports_gpu_fault(type_name: str, message: str) -> bool:
+    is_failed_command = " " in type_name  # `train.sh failed`
+    is_from_cuda = is_failed_command or bare_name(type_name) in _CUDA_TYPES
+    return bool((is_from_cuda and _CUDA.match(message)) or _LOST_GPU.match(message))
+
+
+def _reports_no_space(message: str) -> bool:
+    return "ENOSPC" in message or "no space left on device" in message.lower()

@@ -8,6 +8,7 @@ one. Programs keep what was not acknowledged.
 """
 
 import math
+import os
 import re
 from collections import Counter
 from collections.abc import Callable
@@ -22,7 +23,7 @@ from aggregator import limits
 from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import OTHER, Seen, counted_name
-from aggregator.records.record import BadRecord
+from aggregator.records.record import BadRecord, ErrorRecord, encode
 from aggregator.redact import redact_text
 from aggregator.shapes import Freedom
 from aggregator.state.check_ins import CheckIn, RecordCheckIns
@@ -31,6 +32,7 @@ from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
 from node.ingest.check_ins import ScheduleNotes, SentCheckIn, accept_check_in
+from node.ingest.faults import FaultWatch
 from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
 from node.ingest.latest_records import LatestRecords, Received, Unread
 from node.ingest.messages import LENGTH, Answer, Sent, decode
@@ -146,6 +148,8 @@ class Batcher:
         client: ClientSettings,
         service: str = "",
         naming: Naming | None = None,
+        *,
+        machine: str = "",
     ) -> None:
         self.batch = Batch(1)
         self.sessions = Sessions(store)
@@ -157,6 +161,7 @@ class Batcher:
         self.keeper: OccurrenceKeeper | None = None
         self.notes = ScheduleNotes()
         self.repeats = Repeats()
+        self.faults = FaultWatch(machine or os.uname().nodename, store, counts, clock)
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
         self.is_failing = False  # the last commit has failed
@@ -266,6 +271,8 @@ class Batcher:
             error.first = at
         if not sent.unless_since and at > error.reported:
             error.reported = at
+        if error.fault:
+            self.faults.notice(error.fault, error.template, at, frame, json)
         error.count += sent.count
         if sent.user:
             error.affected |= bit_of(sent.user)
@@ -321,6 +328,8 @@ class Batcher:
                 frame = bytes(data[start + prefix : stop])
                 sender = {"uid": user, "repeated": True}  # See `records.public.is_from_sdk`.
                 self._latest.put(Received(error.template, frame, False, sender, at))
+                if error.fault:
+                    self.faults.notice(error.fault, error.template, at, memoryview(frame), False)
             elif at > error.last:
                 error.last = at
             elif at < error.first:
@@ -465,7 +474,15 @@ class Batcher:
                 self._round_began = trio.Event()
                 await self._round_began.wait()
 
+    def _take_fault(self, record: ErrorRecord) -> None:
+        frame = memoryview(encode(record.cut()))
+        sent, user = decode(frame), os.getuid()
+        self._known.find(sent, frame, False, user)  # After this, `take` needs no further slice of time.
+        self.take(sent, frame, False, {"uid": user}, Slice())
+
     async def _commit_batch(self) -> None:
+        for record in self.faults.take_records():
+            self._take_fault(record)
         batch, self.batch = self.batch, Batch(self.batch.number + 1)
         self._committing = batch
         self._remember(batch)
@@ -489,6 +506,7 @@ class Batcher:
                 self.is_failing = False
             else:
                 await trio.lowlevel.checkpoint()
+            await self.faults.save()
             self.counters["acknowledged"] += batch.records
             for session, following in batch.sessions.items():
                 self.sessions.settle(session, following)
@@ -507,6 +525,7 @@ class Batcher:
         self.counters["not_stored"] += batch.records + grown.records
         self.counters["failed_batches"] += 1
         self.is_failing = True
+        self.faults.on_batch_refused()
         self._forget_errors()  # they name samples that are lost
         for session in (*batch.sessions, *grown.sessions):
             self.sessions.take_back(session)

@@ -19,6 +19,8 @@ from aggregator import limits
 from aggregator.counts.affected import pack
 from aggregator.counts.release_names import trim_release
 from aggregator.counts.tally import Key, Seen, counted_name
+from aggregator.machines.faults import may_be_evidence
+from aggregator.machines.wordings import FaultKind, match_wording
 from aggregator.patterns.statement import read_statement
 from aggregator.probes import find_freedom
 from aggregator.records.record import (
@@ -31,6 +33,7 @@ from aggregator.shapes import Freedom, Shape
 from aggregator.signature.cause import find_cause
 from aggregator.steps import Slowly, finish
 from node.clock import Slice
+from node.identity import UNKNOWN_USER
 from node.ingest.defences.long_records import Unfinished, is_long
 from node.ingest.keys import make_key, make_values_key, shape_of, without_variables
 from node.ingest.messages import Sent
@@ -83,6 +86,7 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
     freedom: Freedom | None = None
     reported: float = 0.0  # its latest occurrence without `unless_since`
     offer_from: float = 0.0  # Unix seconds; none of its records is kept as an occurrence before that
+    fault: FaultKind | None = None  # Its records may be evidence of this fault.
 
     def seen(self) -> Seen:
         """Its occurrences in the batch."""
@@ -271,6 +275,9 @@ class KnownErrors:
         known = KnownError(
             template, reservoir, has_variables, is_probed=bool(miss.shape), freedom=freedom
         )
+        # A caller of `sentry.remote_listen` has no account here, and may run on another machine.
+        if user != UNKNOWN_USER and may_be_evidence(record):
+            known.fault = match_wording(record)
         self._note_shape(miss, known)
         return known
 

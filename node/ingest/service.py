@@ -49,7 +49,8 @@ class IngestService:
         *,
         naming: Naming | None = None,
     ) -> None:
-        self.batcher = Batcher(store, counts, clock, config.client, config.node.service_default, naming)
+        service, machine = config.node.service_default, config.node.machine_name
+        self.batcher = Batcher(store, counts, clock, config.client, service, naming, machine=machine)
         self.losses = self.batcher.losses.found
         self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
@@ -114,6 +115,7 @@ class IngestService:
                 **({"fix": True} if may_fix(service) else {}),
             }
 
+        await self.batcher.faults.load()
         signal.signal(signal.SIGALRM, on_alarm)
         stream = passed.get("ingest") or self._bind(self._places.ingest, socket.SOCK_STREAM)
         try:

@@ -94,6 +94,11 @@ class CountStore:
         """The origin of the pages that this node writes now."""
         return self._writer.origin
 
+    @property
+    def window(self) -> int:
+        """The length of a window in seconds."""
+        return self._length
+
     def on_pages(self, listener: Callable[[Sequence[PageKey]], None]) -> None:
         """Call `listener` with the own pages of each commit."""
         self._on_pages.append(listener)

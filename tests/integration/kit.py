@@ -152,7 +152,7 @@ class Gate:
     """A CountStore that waits until the test opens the gate or makes it fail."""
 
     def __init__(self, counting: CountStore) -> None:
-        self.origin = counting.origin
+        self.origin, self.ledger, self.window = counting.origin, counting.ledger, counting.window
         self.open = trio.Event()
         self.open.set()
         self.trouble: StoreError | None = None

@@ -1,0 +1,193 @@
+"""Notices evidence that this machine is broken, and remembers its faults for `aggregator machines check`.
+
+A fault is remembered in memory before anything is written, because a node on a full disk can store nothing.
+"""
+
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+import structlog
+import trio
+
+from aggregator.client.disks import measure_fullest_disk
+from aggregator.counts.page import window_at
+from aggregator.counts.tally import Seen
+from aggregator.machines.faults import FaultEvidence, make_fault_record, sign_fault
+from aggregator.machines.wordings import FULL_PERCENT, FaultKind
+from aggregator.records.record import ErrorRecord
+from aggregator.text import UNREADABLE
+from node.clock import Clock
+from node.store import Store, StoreError
+from node.store.counts import CountStore
+from node.store.store import put_value, read_value
+
+log = structlog.get_logger("ingest")
+
+STORED = "faults"  # key in the store
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+MEASURE_EVERY = 1.0  # seconds
+
+
+class ActiveFault(msgspec.Struct, frozen=True):
+    kind: FaultKind
+    since: int  # Unix seconds
+    evidence: str  # the title of the error that showed it
+
+
+class _Stored(msgspec.Struct):
+    boot: str = ""
+    cleared: int = 0  # Unix milliseconds
+    faults: list[ActiveFault] = []
+
+
+class _Measured(msgspec.Struct, gc=False):
+    machine_facts: dict[str, str] = {}
+
+
+# The first decoder reads MessagePack, and the second reads JSON.
+_decode_facts = (msgspec.msgpack.Decoder(_Measured).decode, msgspec.json.Decoder(_Measured).decode)
+
+
+class FaultWatch:
+    """Call `load` first. The batcher calls `notice` for records, and `take_records` and `save` for each batch."""
+
+    def __init__(self, machine: str, store: Store, counts: CountStore, clock: Clock) -> None:
+        self.machine = machine
+        self._store, self._counts, self._clock = store, counts, clock
+        self._evidence: dict[FaultKind, FaultEvidence] = {}  # of the growing batch
+        self._reported: dict[FaultKind, int] = {}  # the window of the last report
+        self._active: dict[FaultKind, ActiveFault] = {}
+        self._cleared = 0.0  # Unix seconds
+        self._loading, self._is_loaded = trio.Lock(), False
+        self._is_saved = True
+        self._disk: int | None = None  # percent
+        self._next_measurement = 0.0  # elapsed seconds
+
+    async def load(self) -> None:
+        """Read the faults from before a restart. The control socket may ask before any record is accepted."""
+        async with self._loading:
+            if not self._is_loaded:
+                await self._read()
+                self._is_loaded = True
+
+    async def _read(self) -> None:
+        try:
+            stored = msgspec.convert(
+                await self._store.read(lambda db: read_value(db, STORED)) or {}, _Stored
+            )
+        except (StoreError, msgspec.ValidationError) as error:
+            log.error("cannot read the earlier faults of this machine", reason=str(error))
+            return
+        is_same_boot = stored.boot == _read_boot_id()
+        self._cleared = stored.cleared / 1000
+        self._active = {
+            each.kind: each for each in stored.faults if is_same_boot or each.kind is FaultKind.FULL_DISK
+        }
+
+    # Evidence
+
+    def notice(self, kind: FaultKind, error: Seen, at: float, frame: memoryview, json: bool) -> None:
+        """Examine a record that has the wording of a fault. It occurred `at` these Unix seconds."""
+        if known := self._evidence.get(kind):
+            if not known.first <= at <= known.last:
+                self._evidence[kind] = known._replace(
+                    first=min(known.first, at), last=max(known.last, at)
+                )
+            return
+        facts: dict[str, str] = {}
+        with suppress(*UNREADABLE):
+            facts = _decode_facts[json](frame).machine_facts
+        if kind is FaultKind.FULL_DISK:
+            disk = _read_percent(facts.get("disk", ""))
+            disk = self._measure_disk() if disk is None else disk
+            if disk is None or disk < FULL_PERCENT:
+                return
+            facts["disk"] = str(disk)
+        self._evidence[kind] = FaultEvidence(kind, error, at, at, facts)
+
+    def _measure_disk(self) -> int | None:
+        if (elapsed := self._clock.elapsed()) >= self._next_measurement:
+            self._next_measurement = elapsed + MEASURE_EVERY
+            self._disk = measure_fullest_disk(with_read_only_mounts=True)
+        return self._disk
+
+    def take_records(self) -> list[ErrorRecord]:
+        """Return the faults to count in this batch, so that no node sees the evidence without its fault."""
+        if not self._evidence:
+            return []
+        found, self._evidence = self._evidence.values(), {}
+        window, records = window_at(self._clock.now(), self._counts.window), list[ErrorRecord]()
+        for evidence in found:
+            self._activate(evidence)
+            summary = self._counts.ledger.summaries.get(sign_fault(self.machine, evidence.kind))
+            # The summary knows the reports from before a restart, but not the ones that went into the overflow.
+            if self._reported.get(evidence.kind) != window and not (
+                summary and summary.has_window(window)
+            ):
+                self._reported[evidence.kind] = window
+                records.append(make_fault_record(self.machine, evidence))
+        return records
+
+    def on_batch_refused(self) -> None:
+        self._reported.clear()
+
+    def _activate(self, evidence: FaultEvidence) -> None:
+        """Evidence may arrive late, from the spool. It is outdated if a reboot or `clear` has followed it."""
+        booted = self._clock.now() - time.clock_gettime(time.CLOCK_BOOTTIME)
+        ended = self._cleared if evidence.kind is FaultKind.FULL_DISK else max(self._cleared, booted)
+        if evidence.last > ended and evidence.kind not in self._active:
+            since = int(max(evidence.first, ended))
+            self._active[evidence.kind] = ActiveFault(evidence.kind, since, evidence.error.title)
+            self._is_saved = False
+            log.warning(
+                "this machine has a fault", kind=evidence.kind.value, reason=evidence.error.title
+            )
+
+    # The present faults
+
+    async def list_faults(self, callers_disk: int = 0) -> list[ActiveFault]:
+        """`callers_disk` is the fullest disk that the caller sees, because the node's sandbox hides `/home`."""
+        await self.load()
+        if FaultKind.FULL_DISK in self._active:
+            disk = max(measure_fullest_disk(with_read_only_mounts=True) or 0, callers_disk)
+            if disk < FULL_PERCENT:
+                del self._active[FaultKind.FULL_DISK]
+                self._is_saved = False
+        await self.save()
+        return list(self._active.values())
+
+    async def clear(self) -> None:
+        """End the GPU and disk faults. Raises `StoreError`, and then they stay."""
+        await self.load()
+        ended, now = self._active.keys() - {FaultKind.FULL_DISK}, self._clock.now()
+        await self._write([each for each in self._active.values() if each.kind not in ended], now)
+        self._cleared = now
+        for kind in ended:
+            self._active.pop(kind, None)
+
+    async def save(self) -> None:
+        """If the disk fails, the faults stay in memory, and the next call tries again."""
+        if not self._is_saved:
+            self._is_saved = True
+            try:
+                await self._write(self._active.values(), self._cleared)
+            except StoreError:
+                self._is_saved = False
+
+    async def _write(self, faults: Iterable[ActiveFault], cleared: float) -> None:
+        stored = _Stored(_read_boot_id(), int(cleared * 1000), list(faults))
+        await self._store.commit([put_value(STORED, msgspec.to_builtins(stored))])
+
+
+def _read_percent(text: str) -> int | None:
+    return int(text) if len(text) <= 3 and text.isascii() and text.isdigit() else None
+
+
+def _read_boot_id() -> str:
+    try:
+        return BOOT_ID.read_text().strip()
+    except OSError:
+        return ""

@@ -1,0 +1,165 @@
+"""The node reports a fault of its machine together with the evidence, and remembers it until it ends."""
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from aggregator.machines.wordings import FaultKind
+from aggregator.records.record import ErrorRecord
+from aggregator.steps import finish
+from node.identity import UNKNOWN_USER
+from node.ingest import faults
+from node.ingest.delivery import Delivery, deliver, pack
+from node.store import StoreError, Trouble
+from tests.integration.kit import WINDOW, FakeClock, ingesting
+from tests.sender import new_session, numbered
+
+ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
+NO_SPACE = {"type": "OSError", "message": "[Errno 28] No space left on device"}
+GPU_FAULT, FULL_DISK = "gpu-7 has a GPU fault", "gpu-7 has a full disk"
+
+
+@pytest.fixture(autouse=True)
+def machine(monkeypatch):
+    """The disk and the boot of an invented machine."""
+    state = SimpleNamespace(disk=40, boot="first")
+    monkeypatch.setattr(faults, "measure_fullest_disk", lambda **_: state.disk)
+    monkeypatch.setattr(faults, "_read_boot_id", lambda: state.boot)
+    return state
+
+
+def running(directory, clock=None):
+    return ingesting(directory, clock, node__name="gpu-7")
+
+
+async def report(node, *records):
+    talker = await node.talk()
+    await talker.hello(new_session())
+    await talker.send(*numbered(records))
+    while (answer := await talker.answer()).get("ack", len(records)) < len(records):
+        pass
+    return answer
+
+
+def count_faults(node):
+    return {title: count for title, count in node.counts().items() if title.startswith("gpu-7")}
+
+
+async def list_kinds(node, **options):
+    return [each.kind for each in await node.ingest.batcher.faults.list_faults(**options)]
+
+
+async def test_a_fault_is_counted_with_its_evidence_once_in_each_window(tmp_path):
+    clock = FakeClock()
+    async with running(tmp_path, clock) as node:
+        await report(node, ECC | {"service": "trainer", "environment": "production", "release": "1.2"})
+        total = finish(node.counting.ledger.total(node.counting.ledger.faults))
+        assert (total.title, total.count, total.severity) == (GPU_FAULT, 1, 3)
+        assert (total.services, total.environments, total.releases) == (
+            {"trainer": 1},
+            {"production": 1},
+            {},
+        )
+        await report(node, *[ECC] * 50)
+    async with running(tmp_path, clock) as node:
+        await report(node, ECC)
+        assert count_faults(node) == {GPU_FAULT: 1}
+        clock.time += WINDOW
+        await report(node, ECC)
+        assert count_faults(node) == {GPU_FAULT: 2}
+
+
+async def test_repeats_in_a_storm_are_evidence_when_the_disk_has_filled_up(tmp_path):
+    async with running(tmp_path) as node:
+        await report(node, *[NO_SPACE | {"machine_facts": {"disk": "41"}}] * 3_000)
+        assert count_faults(node) == {}
+        await report(node, *[NO_SPACE | {"machine_facts": {"disk": "100"}}] * 3)
+        assert count_faults(node) == {FULL_DISK: 1}
+
+
+@pytest.mark.parametrize(
+    ("facts", "measured", "is_fault"),
+    [
+        ({"disk": "98"}, 40, True),
+        ({"disk": "97"}, 100, False),
+        ({}, 98, True),
+        ({}, 97, False),
+        ({}, None, False),
+        ({"disk": "full"}, 40, False),
+    ],
+)
+async def test_the_node_measures_its_disks_only_if_the_record_has_no_figure(
+    tmp_path, machine, facts, measured, is_fault
+):
+    machine.disk = measured
+    async with running(tmp_path) as node:
+        await report(node, NO_SPACE | {"machine_facts": facts})
+        assert count_faults(node) == ({FULL_DISK: 1} if is_fault else {})
+
+
+async def test_records_about_other_machines_are_no_evidence(tmp_path):
+    async with running(tmp_path) as node:
+        await report(node, ECC | {"foreign": True}, ECC | {"fingerprint": ["github-actions", "a"]})
+        remote = Delivery(UNKNOWN_USER)
+        await deliver(node.ingest.batcher, pack(ErrorRecord(**ECC)), remote)
+        await remote.done.wait()
+        assert (count_faults(node), await list_kinds(node)) == ({}, [])
+        await report(node, ECC | {"context": {"host": "a-container"}})
+        assert count_faults(node) == {GPU_FAULT: 1}
+
+
+async def test_a_gpu_fault_outlasts_a_restart_of_the_node_but_not_a_reboot(tmp_path, machine):
+    async with running(tmp_path) as node:
+        await report(node, ECC)
+    async with running(tmp_path) as node:
+        assert await list_kinds(node) == [FaultKind.GPU]
+    machine.boot = "second"
+    async with running(tmp_path) as node:
+        assert await list_kinds(node) == []
+
+
+async def test_clear_ends_a_fault_until_there_is_new_evidence(tmp_path):
+    clock = FakeClock()
+    async with running(tmp_path, clock) as node:
+        await report(node, ECC)
+        clock.time += 10
+        await node.ingest.batcher.faults.clear()
+    async with running(tmp_path, clock) as node:
+        await report(node, ECC | {"time": clock.time - 5})
+        assert await list_kinds(node) == []
+        clock.time += 1
+        await report(node, ECC)
+        assert await list_kinds(node) == [FaultKind.GPU]
+
+
+async def test_spooled_evidence_from_before_the_boot_is_reported_but_fails_no_check(tmp_path):
+    async with running(tmp_path) as node:
+        booted = node.clock.time - time.clock_gettime(time.CLOCK_BOOTTIME)
+        node.ingest.batcher.faults.notice(
+            FaultKind.GPU,
+            await node.ingest.report(ErrorRecord(message="a")),
+            booted - 60,
+            memoryview(b"{}"),
+            True,
+        )
+        await report(node, {"message": "b"})
+        assert (count_faults(node), await list_kinds(node)) == ({GPU_FAULT: 1}, [])
+
+
+async def test_a_full_disk_lasts_until_it_has_room_even_if_the_node_cannot_write(tmp_path, machine):
+    machine.disk = 100
+    async with running(tmp_path) as node:
+        node.gate.trouble = StoreError(Trouble.FULL, tmp_path)
+        assert "ack" not in await report(node, NO_SPACE)
+        await node.ingest.batcher.faults.clear()
+        assert (count_faults(node), await list_kinds(node)) == ({}, [FaultKind.FULL_DISK])
+        node.gate.trouble = None
+        await report(node, NO_SPACE)
+        assert count_faults(node) == {FULL_DISK: 1}
+    machine.boot, machine.disk = "second", 50
+    async with running(tmp_path) as node:
+        assert await list_kinds(node, callers_disk=99) == [FaultKind.FULL_DISK]
+        assert await list_kinds(node) == []
+        machine.disk = 100
+        assert await list_kinds(node) == []

@@ -10,6 +10,7 @@ class Reason(Enum):
     BELOW_THRESHOLD = "has not reached its threshold yet"
     EXCLUDED = "a rule gives it no issue"
     BROWSER_EXTENSION = "a visitor's browser extension raised it; for an issue: aggregator refile"
+    HELD = "it began with a fault of its machine, whose issue covers it; for its own issue: aggregator refile"
     DUE = "has reached its threshold; its issue will be created soon"
     LIGHT_NODE = "only a full node knows its threshold and its issue"
     OVERFLOW = "combines all errors beyond the limit on different errors; gets no issue"

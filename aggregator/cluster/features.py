@@ -30,6 +30,7 @@ FEATURES = {
     "extensions": "which errors a browser extension raised",
     "months": "the monthly counts of other machines",
     "quiet": "quiet issues, code owners, and the last changes of a failing line",
+    "faults": "the faults of machines, and the errors that they hold",
 }
 
 

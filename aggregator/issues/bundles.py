@@ -59,6 +59,7 @@ class Bundle(msgspec.Struct, frozen=True):
     additions: Additions = Additions()
     is_excluded: bool = False  # rules exclude all its occurrences, so `total` has those
     provenance: Provenance = Provenance()
+    held: tuple[Related, ...] | None = None  # These errors are held by a fault; see `with_held_errors`.
 
     @property
     def key(self) -> FactKey:

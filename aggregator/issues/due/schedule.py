@@ -26,6 +26,7 @@ from aggregator.github import STOP
 from aggregator.issues.due.allowance import CRITICAL
 from aggregator.issues.due.rare_jobs import find_candidate_groups
 from aggregator.issues.due.verdict import Verdict, judge
+from aggregator.issues.faults.machines import with_held_errors
 from aggregator.issues.kinds.choice import find_kind, kind_of
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.issues.task import FilingTask, Outcome
@@ -386,14 +387,18 @@ def filing_tasks(
     """
 
     def collect(group: str, repository: str, since: float) -> Slowly[Bundle | None]:
-        make = bundle if led is None or repository in led else sketch
-        return make(group, repository, since, known, tick.policy)
+        if led is not None and repository not in led:
+            return (yield from sketch(group, repository, since, known, tick.policy))
+        made = yield from bundle(group, repository, since, known, tick.policy)
+        return made and (yield from with_held_errors(made, known, tick.policy))
 
     tasks: dict[str, list[FilingTask]] = {}
     for key, fact in known.shared.facts():
         if fact.state is not IssueState.PENDING and not tick.is_partial:
             tasks.setdefault(key.repository, [])
-    groups = dict.fromkeys((yield from _with_outages(known.shared, changed)))
+    # The issue of a fault lists the held errors, which change without a further occurrence of the fault.
+    faults = set[str]() if tick.is_partial else known.ledger.groups_with(known.ledger.faults)
+    groups = dict.fromkeys((yield from _with_outages(known.shared, faults.union(changed))))
     for group in groups:
         yield
         for verdict in (yield from judge(group, known, tick.policy)):

@@ -11,7 +11,8 @@ Rules may exclude occurrences, or give them another threshold (see `thresholds`)
 raised is due only if it was refiled.
 
 An error that ended its program counts its history, too, because a job may run only once a week. An error that an outage
-covers is not due. The outage is, under a name of its own (see `outages`).
+covers is not due. The outage is, under a name of its own (see `outages`). An error that the fault of its machine
+explains is held: it is not due, and does not reopen its issue (see `faults`).
 """
 
 from collections import ChainMap
@@ -20,6 +21,7 @@ from typing import NamedTuple
 from aggregator.counts.release_names import ReleaseSet
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due.thresholds import threshold_for
+from aggregator.issues.faults.holds import find_explaining_faults
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
@@ -72,6 +74,7 @@ __all__ = [
     "bundle",
     "count_by_window",
     "filed_number",
+    "find_hold",
     "find_issue",
     "find_members",
     "first_release",
@@ -111,6 +114,9 @@ def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]
     for repository, since in find_repositories(group, services, known, policy).items():
         yield
         state, reason = yield from _judge_in(repository, group, signatures, since, known, policy)
+        is_over_threshold = state in ("due", "filed") or reason is Reason.NO_ROUTE
+        if is_over_threshold and (yield from find_hold(group, known, policy)):
+            state, reason = "new", Reason.HELD
         verdicts.append(Verdict(state, reason, repository, since))
     if len(verdicts) == 1:
         return verdicts
@@ -121,6 +127,14 @@ def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]
         verdicts,
         key=lambda each: (each.repository not in active, IMPORTANT.index(each.state), each.repository),
     )
+
+
+def find_hold(group: str, known: Knowledge, policy: Policy) -> Slowly[set[str]]:
+    """Return the signatures of the faults that hold a canonical group. The set is empty if it is not held.
+
+    This may read the disk, so `judge` asks only about errors that have reached their threshold.
+    """
+    return find_explaining_faults(group, known, policy, judge)
 
 
 def find_repositories(

@@ -13,6 +13,7 @@ first line counts the reopenings. After `flap_limit` of them a person decides. A
 from msgspec.structs import replace
 
 from aggregator.github import Issue, has_marker, read_issue_marker
+from aggregator.issues.faults.fault_text import update_held
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.endings import (
@@ -44,9 +45,8 @@ def plan_update(work: WorkView, issue: Issue) -> IssuePlan:
     new = status_of(task.bundle, task.now, old)
     if not work.owns(issue) or not is_outdated(work, issue):
         return plan_waiting(work, issue)
-    body = replace_status(
-        issue.body, status_line(task.bundle, new, work.settings.url_of(task.repository))
-    )
+    line = status_line(task.bundle, new, work.settings.url_of(task.repository))
+    body = replace_status(update_held(issue.body, task.bundle), line)
     if body == issue.body:  # a person's words left no room for the line
         return IssuePlan(Reason.UP_TO_DATE)
     # A closing that was interrupted may have left its label, which would make a later fix look automatic.
@@ -72,6 +72,8 @@ def plan_waiting(work: WorkView, issue: Issue) -> IssuePlan:
 def is_outdated(work: WorkView, issue: Issue) -> bool:
     task, old = work.task, read_status(issue.body)
     if old is None or needs_update(old, status_of(task.bundle, task.now), work.settings.update_interval):
+        return True
+    if update_held(issue.body, task.bundle) != issue.body:
         return True
     progress = work.find_progress()
     return render.lacks_news(
@@ -164,6 +166,8 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
     body = None  # the text of an issue that is not about this group is left alone
     if work.owns(issue):
         status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)
-        body = replace_status(issue.body, status_line(task.bundle, status, url))
+        body = replace_status(
+            update_held(issue.body, task.bundle), status_line(task.bundle, status, url)
+        )
     remark, news = Remark(f"recurred-{event}", text), Reason.UPDATED if closing.is_by_merge else None
     return IssuePlan(Reason.REOPENED, open=True, body=body, remark=remark, announce_as=news)

@@ -14,7 +14,7 @@ keeps its name and its counts, and a decision says that an outage *covers* it. T
 
 Every node decides this from the counts that it has. Nodes may disagree about members and times for a while. That makes
 no second issue, because the claim is named after the cause alone. No error waits to see whether an outage follows.
-Occurrences that a rule excludes take no part.
+Occurrences that a rule excludes take no part, and neither do held errors.
 """
 
 from collections import Counter
@@ -26,7 +26,7 @@ from msgspec.structs import replace
 from aggregator.counts.facets import select_sums
 from aggregator.issues.due.periods import TOGETHER, total_after
 from aggregator.issues.due.thresholds import find_thresholds, find_usual_threshold
-from aggregator.issues.due.verdict import judge
+from aggregator.issues.due.verdict import find_hold, judge
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import Knowledge, Policy, completed_at, services_of, signatures_of
 from aggregator.issues.life.endings import last_seen
@@ -136,9 +136,11 @@ class Outages:
     def _lacks_issue_since(self, group: str) -> Slowly[float | None]:
         """Unix seconds, from which it has had no open issue.
 
-        None if it has one, or if people have decided that it gets no issue, or one of its own.
+        None if it has one, if it is held, or if people have decided that it gets no issue, or one of its own.
         """
         shared, moments = self._known.shared, list[float]()
+        if (yield from find_hold(group, self._known, self._policy)):
+            return None
         for verdict in (yield from judge(group, self._known, self._policy)):
             if closed := completed_at(group, verdict.repository, shared):
                 # The issue of a workflow or job follows its own runs.

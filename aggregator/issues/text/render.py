@@ -40,6 +40,7 @@ from aggregator.counts.day import DAY
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, OTHER, Total
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.consent import is_fix_label, may_assign
+from aggregator.issues.faults.fault_text import describe_fault, is_about_fault
 from aggregator.issues.life.releases import UNNAMED, Recurrence
 from aggregator.issues.outages.outage_text import describe_outage, name_cause
 from aggregator.issues.patterns.pattern_text import write_pattern_line
@@ -292,7 +293,18 @@ CONTEXT_BYTES = 12_000
 RELATED_BYTES = 3_000
 # In the context, and not shown, or shown above.
 ELSEWHERE = frozenset(
-    {"arguments", "env", "host", "library", "logged", "pid", "request", "sender", "task"}
+    {
+        "arguments",
+        "env",
+        "host",
+        "library",
+        "logged",
+        "machine_fault",
+        "pid",
+        "request",
+        "sender",
+        "task",
+    }
 )
 NOISE = frozenset({"PATH", "PWD", "SHELL", "TERM"})  # variables that explain no error
 
@@ -372,18 +384,20 @@ def short(text: str, size: int) -> str:
 def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float) -> str:
     """The issue's body, at most 65,536 bytes."""
     record = record and select_public(record, everything=settings.variables)
-    url = settings.url_of(bundle.repository)
+    url, is_fault = settings.url_of(bundle.repository), is_about_fault(bundle)
     details = [
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
-        settings.describe_cause(record) if record else "",
+        *describe_fault(bundle, record),
+        settings.describe_cause(record) if record and not is_fault else "",
         _origin(bundle, record, url),
         describe_changes(bundle.provenance, url),
         describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
-        _related(bundle),
+        "" if is_fault else _related(bundle),
     ]
-    promise = "and keeps its first line up to date. You may edit everything else."
+    updated = "its first line and the list of held errors" if is_fault else "its first line"
+    promise = f"and keeps {updated} up to date. You may edit everything else."
     return finish_body(
         bundle, settings, [status_line(bundle, status_of(bundle, now), url)], details, promise
     )

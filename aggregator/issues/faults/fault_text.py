@@ -1,0 +1,97 @@
+"""The parts of an issue that only the fault of a machine has, or an outage of such faults."""
+
+import re
+from collections.abc import Sequence
+
+from aggregator.counts.summary import FAULT_KEY
+from aggregator.issues.bundles import Bundle, Related
+from aggregator.issues.outages.outage_text import SHORT_NAME
+from aggregator.machines.wordings import FULL_PERCENT, FaultKind
+from aggregator.records.fields import as_map
+from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_strictly
+from aggregator.text import inline
+
+LISTED = 20  # held errors
+
+_START, _END = "<!-- error-aggregator-held -->", "<!-- /error-aggregator-held -->"
+_SIGNATURE = re.compile(r"[a-z]\d-[0-9a-f]{32}")
+
+_RETURN_HARDWARE = "Run `aggregator machines clear` on it, unless you have rebooted it."
+_REMEDIES = {
+    FaultKind.GPU: (
+        "Check its GPUs with `nvidia-smi` or `amd-smi`, and reset or replace the faulty one.",
+        _RETURN_HARDWARE,
+    ),
+    FaultKind.DISK: (
+        "Check its disks with `journalctl -k` and `smartctl`, and repair or replace the faulty one.",
+        _RETURN_HARDWARE,
+    ),
+    FaultKind.FULL_DISK: (
+        "Find the full disk with `df -h` and `df -i`, and find out what has filled it. A bug may fill it again.",
+        f"Free some space. `aggregator machines check` passes when every disk is less than {FULL_PERCENT} % full.",
+    ),
+}
+
+
+def is_about_fault(bundle: Bundle) -> bool:
+    return bundle.total.related_key == FAULT_KEY
+
+
+def list_return_steps(title: str) -> list[str]:
+    """Return the steps that bring a machine back into service. Every fault's title ends with its kind."""
+    remedies = next((steps for kind, steps in _REMEDIES.items() if title.endswith(kind.value)), ())
+    return [
+        "Stop sending work to the machine. error-aggregator does not drain it.",
+        *remedies,
+        "Close the fault's issue. If a held error occurs after that, it is treated as a bug again.",
+    ]
+
+
+def describe_fault(bundle: Bundle, record: ErrorRecord | None) -> list[str]:
+    """Return the paragraphs about the evidence, the held errors and the remedy. Other errors have none."""
+    if not is_about_fault(bundle):
+        return []
+    steps = enumerate(list_return_steps(bundle.total.title), 1)
+    return [
+        _describe_evidence(record),
+        _write_held(bundle.held or ()),
+        "**To return the machine to service**\n\n"
+        + "\n".join(f"{number}. {step}" for number, step in steps),
+    ]
+
+
+def _describe_evidence(record: ErrorRecord | None) -> str:
+    name = str(as_map(record.context.get("machine_fault")).get("evidence")) if record else ""
+    if not _SIGNATURE.fullmatch(name):
+        return ""
+    return f"This message is the evidence. For its details, run `aggregator show {name[:SHORT_NAME]}`."
+
+
+def _write_held(held: Sequence[Related]) -> str:
+    """The list has no counts, so the issue is edited only when an error is held or released."""
+    if not held:
+        return f"{_START}\nNo other error is held because of this fault.\n{_END}"
+    lines = [
+        f"- `{each.group[:SHORT_NAME]}` {inline(redact_strictly(each.title))}" for each in held[:LISTED]
+    ]
+    if held[LISTED:]:
+        lines.append(f"- and {len(held) - LISTED:,} more")
+    return "\n".join(
+        [
+            _START,
+            "**Held errors.** These errors began with the fault and occurred only on faulty machines, so they get "
+            "no issues of their own. If one of them is a bug, run `aggregator refile` with its name.\n",
+            *lines,
+            f"\n{_END}",
+        ]
+    )
+
+
+def update_held(body: str, bundle: Bundle) -> str:
+    """Return `body` with the present list of held errors, unless a person has removed that list."""
+    before, start, rest = body.partition(_START)
+    _, end, after = rest.partition(_END)
+    if bundle.held is None or not (start and end):
+        return body
+    return before + _write_held(bundle.held) + after

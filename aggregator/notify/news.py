@@ -8,7 +8,7 @@ from collections.abc import Container, Iterator
 from typing import NamedTuple
 
 from aggregator.issues.due.periods import TOGETHER
-from aggregator.issues.due.verdict import Verdict, judge
+from aggregator.issues.due.verdict import Verdict, find_hold, judge
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import (
     Knowledge,
@@ -113,6 +113,8 @@ def find_returns(
     """The returns of a canonical group that nobody has announced, one for each repository."""
     shared, found = known.shared, list[Return]()
     began, oldest = returned_at(shared, group), now - window - FRESH
+    if (yield from find_hold(group, known, policy)):
+        return []
     for verdict in (yield from judge(group, known, policy)):
         if _is_silent(verdict) or verdict.state == "covered":
             continue
@@ -153,7 +155,9 @@ def return_event(news: Return, shared: SharedState, wanted: Container[str], now:
 def arrival_event(
     news: Arrival, known: Knowledge, policy: Policy, wanted: Container[str], now: float
 ) -> Slowly[Event | None]:
-    """It still needs `describe`. None: the error is muted or declined."""
+    """It still needs `describe`. None: the error is muted, declined or held."""
+    if (yield from find_hold(news.group, known, policy)):
+        return None
     verdicts = yield from judge(news.group, known, policy)
     routed = {policy.repository_of(each.service) for each in news.facets}
     verdicts = [each for each in verdicts if each.repository in routed] or verdicts

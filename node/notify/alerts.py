@@ -10,7 +10,7 @@ import msgspec
 import structlog
 
 from aggregator.counts.history import DAY
-from aggregator.issues.due.verdict import judge
+from aggregator.issues.due.verdict import find_hold, judge
 from aggregator.issues.knowledge import Knowledge, find_issue
 from aggregator.notify.alerts import SILENT, Spike, Spikes, find_silent, offline_event
 from aggregator.notify.events import SPIKE, Event, describe, is_first
@@ -81,10 +81,12 @@ class Alerts:
         return [offline_event(silent, self._known, now)] if silent else []
 
     def _describe(self, spike: Spike, now: float) -> Slowly[list[Event]]:
-        """Nothing for a muted error, or for one whose outage has its own event."""
+        """Nothing for a muted or held error, or for one whose outage has its own event."""
         settings, shared = self._context.settings, self._known.shared
         verdict = (yield from judge(spike.group, self._known, settings.policy))[0]
         if verdict.state == "muted" or outage_of(shared, spike.group):
+            return []
+        if (yield from find_hold(spike.group, self._known, settings.policy)):
             return []
         number = find_issue(spike.group, verdict.repository, shared) or 0
         event = Event(

@@ -32,6 +32,7 @@ from aggregator.notify import (
 from aggregator.notify.batch import ROOM as ROOM
 from aggregator.notify.batch import ROOM_OF_USER as ROOM_OF_USER
 from aggregator.notify.events import with_facets
+from aggregator.notify.held import HeldErrors
 from aggregator.notify.routing import TAKES_EVENTS, Offer, Route
 from aggregator.notify.turns import Turns
 from aggregator.schedules.entries import is_job
@@ -91,6 +92,7 @@ class Notifier:
         self._pulls: list[News] = []
         self._dedup = Dedup()
         self._new = NewErrors(known, window)
+        self._held = HeldErrors(known)
         self._turns = Turns(known)
         self._alerts = Alerts(context, known, window, cluster)
         self._wake = trio.Event()
@@ -242,6 +244,7 @@ class Notifier:
     def _announce_new(self, new: list[str]) -> Slowly[None]:
         """One node announces all of them. A rank by repository fails where machines have different routes."""
         now = self._context.clock.now()
+        new = yield from self._held.take(new, self._context.settings.policy, now)
         for group in (yield from self._turns.take(new)):
             yield
             if self.news and self.news.has_told(group):

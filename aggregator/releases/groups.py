@@ -22,7 +22,7 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR
-from aggregator.issues.due.verdict import judge
+from aggregator.issues.due.verdict import find_hold, judge
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import Knowledge, Policy, has_only_extension_errors, signatures_of
 from aggregator.issues.life.release_order import Release, ReleaseOrder, order_releases
@@ -42,7 +42,7 @@ SHORTEST_PERIOD = 300.0  # A rate is taken over at least this many seconds.
 
 # These are the reasons why an error does not count against a release.
 MUTED, OUTAGE, NO_ISSUE, EXTENSION = "muted", "outage", "no issue", "browser extension"
-UNCLEAR_OUTAGE = "unexplained outage"
+UNCLEAR_OUTAGE, HELD = "unexplained outage", "held"
 _EXCUSES = {Blame.RELEASE: "", Blame.NOBODY: OUTAGE, Blame.UNCLEAR: UNCLEAR_OUTAGE}
 
 
@@ -241,7 +241,7 @@ class ReleaseReview:
                 release, own.selected, parts, baseline, self._counter.environment, self._now
             ):
                 error = yield from self._describe(group, release, own)
-                if error.ignored in ("", UNCLEAR_OUTAGE):
+                if error.ignored in ("", UNCLEAR_OUTAGE, HELD):
                     found.append(error._replace(surge=surge))
         return found
 
@@ -321,12 +321,16 @@ class ReleaseReview:
 
     def _describe(self, group: str, release: Release, counted: Counted) -> Slowly[ErrorInRelease]:
         ignored = yield from self._why_ignored(group, release)
+        if not ignored and counted.is_excluded:
+            ignored = NO_ISSUE
+        if not ignored and (yield from find_hold(group, self._known, self._policy)):
+            ignored = HELD
         outage = (yield from self._find_outages(release)).get(group)
         return ErrorInRelease(
             group=group,
             occurrences=counted.total,
             is_exact=counted.is_exact,
-            ignored=ignored or (NO_ISSUE if counted.is_excluded else ""),
+            ignored=ignored,
             at_least=counted.at_least,
             with_outage=outage.occurrences if outage else 0,
         )

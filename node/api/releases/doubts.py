@@ -9,7 +9,7 @@ from aggregator.counts.catalog import Entry
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.trend import HOUR
 from aggregator.counts.writer import OVERFLOW_NAME
-from aggregator.releases.groups import Changes, ErrorInRelease
+from aggregator.releases.groups import HELD, Changes, ErrorInRelease
 from aggregator.releases.outages import OutageInRelease
 from node.api.words.answers import NAME
 
@@ -22,7 +22,21 @@ _OVERFLOW = (
 def list_doubts(changes: Changes, least: int) -> list[str]:
     """`least` is the minimum count."""
     errors = (*changes.new, *changes.returned)
-    return [*_doubt_lower_bounds(errors, least), *map(_doubt_outage, changes.unclear)]
+    return [
+        *_doubt_lower_bounds(errors, least),
+        *_doubt_held((*errors, *changes.rising), least),
+        *map(_doubt_outage, changes.unclear),
+    ]
+
+
+def _doubt_held(errors: Iterable[ErrorInRelease], least: int) -> Iterator[str]:
+    held = [each for each in errors if each.ignored == HELD and not each.is_below(least)]
+    if held:
+        yield (
+            f"The error {min(each.group for each in held)[:NAME]} began with a fault of its machine, so it may or may "
+            "not be a bug of this release. Run the release on a healthy machine, and mute the held errors if they "
+            "do not occur there."
+        )
 
 
 def _doubt_lower_bounds(errors: Iterable[ErrorInRelease], least: int) -> Iterator[str]:

@@ -31,6 +31,8 @@ OUTSIDE = {
     "resource_exhausted": "memory, disk or another resource is exhausted",
 }
 
+MACHINE_FAULT = "its message points to a broken or full machine rather than to the code"
+
 OPEN = frozenset({"draft", "ready", "failed"})
 
 

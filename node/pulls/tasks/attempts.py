@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.github import Issue, NotSent, ReadSample
 from aggregator.issues.task import FilingTask
+from aggregator.machines.wordings import match_wording
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
@@ -104,6 +105,8 @@ class Attempts:
         self.forget(task.repository, task.group)
         is_requested = read_request(self._shared, task.group, task.repository) is not None
         evidence = Evidence(await self._read_sample(task), issue if is_requested or revise else None)
+        if evidence.record and not evidence.issue and match_wording(evidence.record):
+            return NoProposal(restraint.MACHINE_FAULT)
         is_ordered = revise is not None or self._is_reset(task)
         attempt = _Attempt(task, fixing, files, red, occasion, evidence.record, is_ordered)
         if revise:

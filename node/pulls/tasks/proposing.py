@@ -69,7 +69,12 @@ class Proposer:
         self._capped = {(each.repository, each.group) for each in capped}
         beyond = (each for each in outcomes if each.reason is Reason.SHARE_REACHED)
         self._beyond_share = {(each.repository, each.group) for each in beyond}
-        self._seen.update((each.repository, each.group) for each in outcomes if each.reason in OPEN)
+        faults = self._tools.known.ledger.faults  # They have no code to fix.
+        self._seen.update(
+            (each.repository, each.group)
+            for each in outcomes
+            if each.reason in OPEN and each.group not in faults
+        )
 
     def look_again(self) -> None:
         """Errors without a fix need not wait for the next day."""

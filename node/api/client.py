@@ -25,6 +25,7 @@ from node.api.schemas.errors import (
     ErrorRow,
     Stats,
 )
+from node.api.schemas.faults import FaultRow, MachineHealth
 from node.api.schemas.fleet import (
     Ban,
     Banned,
@@ -255,6 +256,17 @@ class Client:
     def light_machines(self, *, brief: bool = False) -> list[LightRow]:
         """`brief`: only a few, with the latest errors."""
         return self._ask("GET", "light/machines?brief=1" if brief else "light/machines", list[LightRow])
+
+    def faults(self) -> list[FaultRow]:
+        """The faulty machines of the fleet."""
+        return self._ask("GET", "faults", list[FaultRow])
+
+    def check_machine(self, disk: int = 0) -> MachineHealth:
+        """The faults of the node's own machine. `disk` is the usage of the caller's fullest disk in percent."""
+        return self._ask("GET", f"machine?disk={disk}", MachineHealth)
+
+    def clear_machine(self, disk: int = 0) -> MachineHealth:
+        return self._ask("POST", f"machine/clear?disk={disk}", MachineHealth)
 
     def leader(self) -> list[Leading]:
         return self._ask("GET", "leader", list[Leading])

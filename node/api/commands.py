@@ -28,6 +28,7 @@ from aggregator.upgrade.names import serve_old_names
 from node import features
 from node.api.errors.index import ErrorIndex
 from node.api.fleet.bans import find_affected, find_subject
+from node.api.fleet.faults import OwnMachine
 from node.api.fleet.settings import change_setting
 from node.api.issues.remote_runs import run_everywhere
 from node.api.jobs import remove_job
@@ -61,6 +62,7 @@ class Commands:
         self._errors, self._state = ErrorIndex(services), services.known.shared
         self.patterns = PatternCommands(services)
         self.rules = RuleCommands(services)
+        self.machine = OwnMachine(services)
 
     async def erase(self, request: EraseRequest, user: str = "") -> Erased:
         return await erase(self._services, request, user)

@@ -10,6 +10,7 @@ from aggregator.text import rfc3339
 from node.api.errors.index import OwnErrors, UnknownNameError
 from node.api.errors.queries import NEARBY, ErrorList
 from node.api.errors.search import Matches, Selection
+from node.api.fleet.faults import OwnMachine
 from node.api.fleet.own_status import read_own_status
 from node.api.light_state import CUT_OFF as CUT_OFF
 from node.api.light_state import LightState, find_troubles
@@ -28,6 +29,7 @@ class LightAnswers(ErrorList, LightState):
         ErrorList.__init__(self, services, OwnErrors(services))
         LightState.__init__(self, services)
         self.doctor = doctor
+        self.machine = OwnMachine(services)
 
     def make_refusal(self) -> LightNodeError:
         return LightNodeError(read_deliveries(self._services).holder, self._services.seeds)

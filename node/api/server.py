@@ -50,6 +50,7 @@ from node.store import StoreError
 if TYPE_CHECKING:
     from node.api.commands import Commands
     from node.api.errors.queries import ErrorList
+    from node.api.fleet.faults import OwnMachine
     from node.api.light import LightAnswers
     from node.api.queries import Queries
 
@@ -69,6 +70,7 @@ ABOUT_ERRORS = (
     "decisions",
     "ci",
     "releases",
+    "faults",
 )  # get the filer's answer
 
 Handler = Callable[[Request], Awaitable[object]]
@@ -159,6 +161,8 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("GET", "peers"): peers,
         ("GET", "light"): lambda _: queries.light_summary(),
         ("GET", "light/machines"): light_machines,
+        ("GET", "faults"): lambda _: queries.faults(),
+        **_machine_handlers(commands.machine),
         ("GET", "leader"): lambda _: queries.leader(),
         ("GET", "settings"): lambda _: queries.settings(),
         ("POST", "settings"): _with_body(SettingChange, commands.change_setting),
@@ -194,12 +198,23 @@ def light_application(answers: "LightAnswers", metrics: CommonMetrics) -> Starle
         ("GET", "status"): lambda _: answers.status(),
         ("GET", "errors/{name}/preview"): refuse,
         **{key: as_own(run) for key, run in _error_handlers(answers).items()},
+        **_machine_handlers(answers.machine),
         ("POST", "reload"): lambda _: answers.reload(),
         ("POST", "doctor"): lambda _: answers.doctor(),
         ("GET", "{name}"): refuse,
         ("POST", "{name}"): refuse,
     }
     return _make_application(handlers, metrics)
+
+
+def _machine_handlers(machine: "OwnMachine") -> Handlers:
+    def read_disk(request: Request) -> int:
+        return msgspec.convert(request.query_params.get("disk", 0), int, strict=False)
+
+    return {
+        ("GET", "machine"): lambda request: machine.check(read_disk(request)),
+        ("POST", "machine/clear"): lambda request: machine.clear(read_disk(request)),
+    }
 
 
 def _error_handlers(errors: "ErrorList") -> Handlers:

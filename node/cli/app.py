@@ -449,6 +449,13 @@ def add_fleet(verbs: Verbs) -> None:
     )
     verb.flag("--all", "also list light nodes, and machines that left more than a day ago")
     verb.flag("--light", "list only the light nodes (this also applies to --json)")
+    own = Verbs(verb, required=False)
+    check = own.add("check", "fleet.health.check", "exit with 1 if this machine has a fault")
+    check.epilog = (
+        "It asks only the node on this machine. The exit code is 0 if no fault is known, 1 for a GPU fault, "
+        "a disk fault or a full disk, and 3 if no node answers."
+    )
+    own.add("clear", "fleet.health.clear", "end the GPU and disk faults of this machine after a repair")
     verbs.add_query(
         "leader",
         "fleet.status.leader",

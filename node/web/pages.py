@@ -28,6 +28,7 @@ from aggregator.signature.wrappers import find_telling, unwrap_celery, with_work
 from aggregator.text import rfc3339
 from node.api.client import Client, Refused
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
+from node.api.schemas.faults import FaultRow
 from node.api.schemas.fleet import PeerRow
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import PatternRequest
@@ -231,7 +232,9 @@ def machines(node: Client, request: Request) -> View:
             key=lambda row: (row.state != "self", row.state != "here", row.machine),
         )
     shown = [row for row in peers if not row.former or request.query_params.get("all")]
-    status = node.status()
+    status, faults = node.status(), list[FaultRow]()
+    with contextlib.suppress(Refused):  # The node still runs an earlier release.
+        faults = node.faults()
     return View(
         "machines",
         {
@@ -241,6 +244,7 @@ def machines(node: Client, request: Request) -> View:
             "status": status,
             "light": node.light_machines(brief=True) if peers and status.light_machines.machines else [],
             "peers": shown,
+            "faults": faults,
             "leading": node.leader(),
         },
     )

@@ -25,6 +25,8 @@ ROUTES = (
     "POST /v1/reload",
     "POST /v1/doctor?offline=*",
     "GET /v1/peers",
+    "GET /v1/faults",
+    "GET /v1/machine",
     "GET /v1/leader",
     "POST /v1/bans",
     "POST /v1/keys",

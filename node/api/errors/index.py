@@ -13,7 +13,7 @@ from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due import schedule
 from aggregator.issues.due.rare_jobs import find_candidate_groups
 from aggregator.issues.due.thresholds import find_usual_threshold
-from aggregator.issues.due.verdict import Verdict, judge
+from aggregator.issues.due.verdict import Verdict, find_hold, judge
 from aggregator.issues.knowledge import (
     Policy,
     covering_outage,
@@ -65,6 +65,11 @@ class OwnErrors:
     def judge(self, group: str) -> Slowly[list[Verdict]]:
         yield
         return [self.usual]
+
+    def find_hold(self, _group: str, /) -> Slowly[set[str]]:
+        """The signatures of the faults that hold a canonical group."""
+        yield
+        return set()
 
     def judge_rare(self, group: str) -> Verdict:
         """The first verdict of a group that is not `notable`."""
@@ -198,7 +203,16 @@ class ErrorIndex(OwnErrors):
     def judge(self, group: str) -> Slowly[list[Verdict]]:
         """State and reason of a canonical group, for each repository, the most important first. At least one."""
         verdicts = yield from judge(group, self.known, self.policy)
+        is_rare = any(each.reason is Reason.BELOW_THRESHOLD for each in verdicts)
+        if is_rare and (yield from self.find_hold(group)):
+            verdicts = [
+                each._replace(reason=Reason.HELD) if each.reason is Reason.BELOW_THRESHOLD else each
+                for each in verdicts
+            ]
         return [self._with_outcome(group, verdict) for verdict in verdicts]
+
+    def find_hold(self, group: str, /) -> Slowly[set[str]]:
+        return find_hold(group, self.known, self.policy)
 
     def find_progress(self, group: str, /) -> Slowly[Overall]:
         return self._progress.find(group)

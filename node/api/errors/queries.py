@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.release_names import counted_release, is_same_release
 from aggregator.counts.trend import Part, Scope, parts_of
+from aggregator.issues.faults.machines import find_held_errors
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import known_total, signatures_of
 from aggregator.issues.rules.matches import find_rules
@@ -181,6 +182,7 @@ class ErrorList:
         outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
         listing = Listing(Scope(), self._search.bins_from(None), "none" if brief else "all", {})
         first_seen = None if is_outage(group) else find_first_seen(group, self._known)
+        held = await self._list_held(group)
         return Detail(
             group=group,
             repository=repository,
@@ -208,7 +210,12 @@ class ErrorList:
             personal=opened.personal if opened else {},
             lifetime=first_seen
             and describe_lifetime(group, first_seen, parts, self._index, self._clock.now()),
+            held=held,
         )
+
+    async def _list_held(self, _group: str, /) -> dict[str, str]:
+        """Only a full node knows which errors a fault holds."""
+        return {}
 
     def _parts_of(self, signatures: Iterable[str]) -> Slowly[list[Part]]:
         parts: list[Part] = []
@@ -326,6 +333,10 @@ class ErrorQueries(ErrorList, Reader):
     def __init__(self, services: Services) -> None:
         Reader.__init__(self, services)
         ErrorList.__init__(self, services, self._errors)
+
+    async def _list_held(self, group: str, /) -> dict[str, str]:
+        held = await run_in_slices(find_held_errors(group, self._known, self._errors.policy))
+        return {each.group: each.title for each in held or ()}
 
     async def _fetch_samples(self, group: str, /) -> list[ErrorRecord]:
         total = await run_in_slices(known_total(group, self._known))

@@ -15,6 +15,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.faults.holds import may_be_held
 from aggregator.issues.first_seen import date_signature
 from aggregator.issues.knowledge import has_only_extension_errors, known_brief, signatures_of
 from aggregator.issues.life.filed import is_closed
@@ -33,10 +34,12 @@ from node.api.errors.search import Matches
 from node.api.errors.timeline import (
     name_machines,
 )
+from node.api.fleet.faults import describe_faults
 from node.api.schemas.errors import (
     ErrorRow,
     IssueRef,
 )
+from node.api.schemas.faults import FaultRow
 from node.api.services import CommonServices
 
 T = TypeVar("T")
@@ -74,6 +77,7 @@ class Standing(msgspec.Struct, gc=False):
     thresholds: list[Threshold] | None = None  # under the rules; None: not looked up yet
     overall: Overall = Overall({})
     assignees: list[str] = []
+    held_by: list[FaultRow] = []
 
 
 class RowBuilder:
@@ -95,6 +99,7 @@ class RowBuilder:
                 is_rare = entry.group not in notable and entry.signature in self._known.ledger
                 is_rare = is_rare and not is_ruled([entry.signature], self._known)
                 is_rare = is_rare and not has_only_extension_errors([entry.signature], self._known)
+                is_rare = is_rare and not may_be_held([entry.signature], self._known)
                 verdicts = (
                     [self._index.judge_rare(group)] if is_rare else (yield from self._index.judge(group))
                 )
@@ -188,7 +193,7 @@ class RowBuilder:
     def _find_standing(self, group: str, verdicts: Sequence[Verdict]) -> Standing:
         issues = self._index.issues_of(group, [each.repository for each in verdicts if each.repository])
         outage = group if is_outage(group) else self._index.outage_of(group, verdicts[0].repository)
-        is_held = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
+        is_below = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
         pattern = pattern_of(self._state, group)
         return Standing(
             group=group,
@@ -196,7 +201,7 @@ class RowBuilder:
             issues=issues,
             outage=outage,
             pattern=pattern.name if pattern and not pattern.split else "",
-            merged=self._known.ledger.brief(signatures_of(group, self._known)) if is_held else None,
+            merged=self._known.ledger.brief(signatures_of(group, self._known)) if is_below else None,
             is_closed=verdicts[0].reason in CLOSED
             or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
         )
@@ -209,6 +214,10 @@ class RowBuilder:
             outages[whole] = standing.overall
         logins = (find_assignees(self._state, whole, each.repository) for each in standing.issues)
         standing.assignees = list(dict.fromkeys(login for each in logins for login in each))
+        if verdict.reason is Reason.HELD:
+            faults = yield from self._index.find_hold(standing.group)
+            standing.held_by = describe_faults(faults, self._index)
+            standing.overall = standing.overall._replace(is_regression=False)
         progress = standing.overall.by_repository.get(verdict.repository)
         if progress and verdict.state == "filed":
             was_reopened = bool(find_log(self._state, whole, verdict.repository).deeds)
@@ -263,6 +272,7 @@ class RowBuilder:
                 regression=standing.overall.is_regression,
                 assignees=standing.assignees,
                 pattern=standing.pattern,
+                held_by=standing.held_by,
                 at_least=ever.at_least,
             )
             if rules_of(self._state).all:

@@ -16,6 +16,7 @@ from aggregator.state import is_stopped, kinds
 from aggregator.text import plural, rfc3339
 from node import features
 from node.api.errors.census import count_listed
+from node.api.fleet.faults import list_faults
 from node.api.fleet.health import (
     examine_filers,
     find_alarms,
@@ -33,6 +34,7 @@ from node.api.issues.obstacles import name_absent
 from node.api.jobs import find_job_problems
 from node.api.reader import Reader
 from node.api.refusals import NoFleetError as NoFleetError
+from node.api.schemas.faults import FaultRow
 from node.api.schemas.fleet import FleetSetting, Leading, LightRow, LightSummary, PeerRow, Runner
 from node.api.schemas.issues import Summary
 from node.api.schemas.status import Delivery, Filing, Notified, Status, TokenStatus
@@ -176,7 +178,23 @@ class StatusQueries(Reader):
             raise NoFleetError
         differences = find_differences(self._services)
         rows = MemberList(self._cluster, self._clock).peers()
-        return [replace(row, settings=differences.get(row.peer, [])) for row in rows]
+        kinds = await self._find_fault_kinds()
+        return [
+            replace(
+                row, settings=differences.get(row.peer, []), faults=kinds.get(row.machine.casefold(), [])
+            )
+            for row in rows
+        ]
+
+    async def faults(self) -> list[FaultRow]:
+        return await run_in_slices(list_faults(self._errors))
+
+    async def _find_fault_kinds(self) -> dict[str, list[str]]:
+        """The kinds of fault by machine name in lower case."""
+        kinds: dict[str, list[str]] = {}
+        for row in await self.faults():
+            kinds.setdefault(row.machine.casefold(), []).append(row.kind)
+        return kinds
 
     async def all_peers(self) -> Iterator[PeerRow]:
         """Like `peers`, with every former node that this one knows."""
@@ -188,7 +206,9 @@ class StatusQueries(Reader):
         """Raises `NoFleetError`."""
         if self._cluster is None:
             raise NoFleetError
-        return (list_latest_light if brief else list_all_light)(self._cluster.replica)
+        kinds = await self._find_fault_kinds()
+        rows = (list_latest_light if brief else list_all_light)(self._cluster.replica)
+        return (replace(row, faults=kinds.get(row.machine.casefold(), [])) for row in rows)
 
     async def light_summary(self) -> LightSummary:
         return sum_up_light(self._state.light)

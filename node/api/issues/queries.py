@@ -12,6 +12,7 @@ from aggregator.issues.creating.compose import compose
 from aggregator.issues.due.allowance import Created, why_no_room
 from aggregator.issues.due.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.faults.machines import with_held_errors
 from aggregator.issues.knowledge import known_outline, services_of
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
@@ -174,6 +175,7 @@ class IssueQueries(Reader):
         made = await run_in_slices(bundle(group, verdict.repository, since, self._known, policy))
         if made is None:
             return None
+        made = await run_in_slices(with_held_errors(made, self._known, policy))
         post = await self._issues.performer.run_locally(compose(made, settings, now))
         return Planned(
             group=group,

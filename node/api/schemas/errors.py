@@ -8,6 +8,7 @@ from aggregator import limits
 from aggregator.search.filters import ERROR_FILTERS, spell_states
 from aggregator.search.query import FILTERS, find_pairs, tidy
 from node.api.schemas.code import CodeFacts
+from node.api.schemas.faults import FaultRow
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 from node.api.schemas.patterns import PatternRow
 from node.api.schemas.rules import RuleRow
@@ -122,6 +123,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     occurrences: list[OccurrenceRow] = []
     kept_matching: int = 0
     kept: int = 0
+    held_by: list[FaultRow] = []  # These faults of machines explain it.
 
     @property
     def issues(self) -> list[IssueRef]:
@@ -239,6 +241,9 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     opened: OccurrenceRow | None = None  # the name was that of an occurrence, which is the only record
     personal: dict[str, str] = {}  # of that one: the user's hash, and what `occurrences.requests` keeps
     lifetime: Lifetime | None = None  # An outage has none.
+    held: dict[
+        str, str
+    ] = {}  # For the fault of a machine, these are the titles of the errors that it holds.
 
 
 class Listed(msgspec.Struct, frozen=True):

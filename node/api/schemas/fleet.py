@@ -77,6 +77,7 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     features: list[str] = []
     outdated: bool = False  # it lacks a feature of this node
     settings: list[Difference] = []  # known while it is online
+    faults: list[str] = []  # such as "GPU fault"
 
 
 class LightRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +90,7 @@ class LightRow(msgspec.Struct, frozen=True, kw_only=True):
     last_error: str  # empty: none
     lost: int  # occurrences that expired before a full node had them
     banned: bool
+    faults: list[str] = []
 
 
 class Runner(OldRunner, msgspec.Struct, frozen=True, kw_only=True):

@@ -22,6 +22,7 @@ SHORT_REASONS = {
     Reason.EXCLUDED.name: "no issue",
     Reason.OVERFLOW.name: "no issue",
     Reason.BROWSER_EXTENSION.name: "extension",
+    Reason.HELD.name: "held",
     Reason.FILING_OFF.name: "issues off",
     Reason.NO_ROUTE.name: "no repository",
     Reason.NO_FILER.name: "no machine",
@@ -202,7 +203,7 @@ def light_text(light: LightSummary) -> str:
 
 def light_remark(row: LightRow) -> str:
     lost = f"lost {plural(row.lost, 'error')}" if row.lost else ""
-    return ", ".join(filter(None, ["banned" if row.banned else "", lost]))
+    return ", ".join(filter(None, [*row.faults, "banned" if row.banned else "", lost]))
 
 
 def obstacle_text(cause: str, machines: str) -> str:
@@ -272,6 +273,8 @@ def state_text(row: ErrorRow) -> str:
         return f"{state} {', '.join(f'#{issue.number}' for issue in row.issues)}"
     if _is_quiet(row):
         return "quiet"
+    if row.held_by:
+        return f"held: {row.held_by[0].kind}"
     if row.reason == Reason.BELOW_THRESHOLD.name:
         return f"{(row.counted or row.merged_count or row.count) - row.excluded} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
@@ -291,13 +294,19 @@ def threshold_text(row: ErrorRow) -> str:
 
 
 def why_state(row: ErrorRow) -> str:
+    if row.held_by:
+        faults = " and ".join(
+            f"the {each.kind} of {each.machine} ({f'#{each.issue}' if each.issue else each.error[:NAME]})"
+            for each in row.held_by
+        )
+        return f"held, because it began with {faults}; for an issue of its own: aggregator refile"
     return "reaches its threshold if it occurs again" if _is_quiet(row) else why(row.reason)
 
 
 def reason_text(row: ErrorRow) -> str:
     """The state of an error, and why it has that state."""
     state, reason = state_text(row), why_state(row)
-    return reason if reason.startswith(state) else f"{state}: {reason}"
+    return reason if row.held_by or reason.startswith(state) else f"{state}: {reason}"
 
 
 def mute_text(mute: dict[str, Any] | None) -> str:

@@ -96,6 +96,10 @@ def detail_text(detail: Detail) -> str:
         parts = pattern_texts(detail.pattern, detail.errors, detail.lifetime)
     else:
         parts = [error_text(row) for row in detail.errors]
+    if detail.held:
+        parts.append(
+            table(("HELD", "TITLE"), [(name[:NAME], title) for name, title in detail.held.items()], "")
+        )
     links = [
         *wrap_fields(code_facts(detail.code)),
         *share_texts(detail.shares),

@@ -12,6 +12,7 @@ from node.api.schemas.fleet import Leading, LightRow
 from node.api.schemas.status import NOT_JOINED, DeliveryStatus, Status
 from node.api.words.answers import (
     MACHINE_STATES,
+    NAME,
     TURN_ON,
     ago,
     issues_text,
@@ -161,9 +162,8 @@ def machines(cli: Cli, all: bool = False, light: bool = False) -> Answer:
         if row.former and not all:
             continue
         is_behind = row.state == "here" and not row.settled
-        remark = why(row.reason) or (
-            "is catching up" if is_behind else "outdated" if row.outdated else ""
-        )
+        remark = ", ".join(row.faults) or why(row.reason)
+        remark = remark or ("is catching up" if is_behind else "outdated" if row.outdated else "")
         remark = remark or ("other settings" if row.settings else "")
         state = MACHINE_STATES.get(row.state, row.state)
         rows.append((row.machine, row.peer[-6:], state, ago(row.last_seen), row.version, remark))
@@ -173,7 +173,29 @@ def machines(cli: Cli, all: bool = False, light: bool = False) -> Answer:
         more = "\n\nThese are the latest machines. To list all: aggregator machines --all"
     elif len(rows) < len(found):
         more = f"\n\n{former} left more than a day ago: aggregator machines --all"
-    return Answer(found, lambda _: table(columns, rows, "No machines.") + more + light_part(cli, all))
+    listed = table(columns, rows, "No machines.") + more
+    return Answer(found, lambda _: listed + light_part(cli, all) + _faults_part(cli))
+
+
+def _faults_part(cli: Cli) -> str:
+    """It names every faulty machine, because the table above omits light nodes."""
+    try:
+        faults = cli.node.faults()
+    except Refused:  # The node still runs an earlier release.
+        return ""
+    if not faults:
+        return ""
+    rows = [
+        (
+            row.machine,
+            row.kind,
+            ago(row.last_seen),
+            row.error[:NAME],
+            f"#{row.issue}" if row.issue else "",
+        )
+        for row in faults
+    ]
+    return "\n\n" + table(("FAULTY MACHINE", "FAULT", "LAST SEEN", "ERROR", "ISSUE"), rows, "")
 
 
 def light_part(cli: Cli, all: bool) -> str:

@@ -1,0 +1,75 @@
+"""The answers about broken machines: the faults in the fleet, and the faults of this machine."""
+
+from collections.abc import Iterable
+
+from aggregator.issues.faults.machines import identify_fault
+from aggregator.issues.life.endings import last_seen
+from aggregator.machines.faults import sign_fault
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from node.api.errors.index import OwnErrors
+from node.api.schemas.faults import FaultRow, MachineHealth, OwnFault
+from node.api.services import CommonServices
+
+
+def list_faults(errors: OwnErrors) -> Slowly[list[FaultRow]]:
+    """Return the faults that have an open issue, or that are recent and unresolved. The latest comes first."""
+    ledger, rows = errors.known.ledger, list[FaultRow]()
+    for signature in list(ledger.faults):
+        progress = yield from errors.find_progress(errors.whole_of(errors.canonical(signature)))
+        if not progress.is_resolved:
+            rows += [
+                row for row in describe_faults([signature], errors) if row.issue or signature in ledger
+            ]
+    return sorted(rows, key=lambda row: (row.last_seen, row.machine), reverse=True)
+
+
+def describe_faults(signatures: Iterable[str], errors: OwnErrors) -> list[FaultRow]:
+    known, rows = errors.known, list[FaultRow]()
+    for fault in filter(None, (identify_fault(each, known) for each in sorted(signatures))):
+        group = errors.canonical(fault.signature)
+        repositories = set(
+            map(errors.policy.repository_of, known.ledger.all_services([fault.signature]))
+        )
+        issue = next(iter(errors.issues_of(group, sorted(repositories))), None)
+        row = FaultRow(
+            error=fault.signature,
+            machine=fault.machine,
+            kind=fault.kind.value,
+            last_seen=rfc3339(last_seen([fault.signature], known)),
+            issue=issue.number if issue else 0,
+            url=issue.url if issue else "",
+        )
+        rows.append(row)
+    return rows
+
+
+class OwnMachine:
+    """A full node and a light node give the same answers, and ask no other node."""
+
+    def __init__(self, services: CommonServices) -> None:
+        self._watch, self._sentry = services.ingest.batcher.faults, services.sentry
+
+    async def check(self, callers_disk: int = 0) -> MachineHealth:
+        """`callers_disk` is the usage of the fullest disk that the caller sees, in percent."""
+        if self._sentry:  # An SDK gets its answer before its event is counted.
+            await self._sentry.backlog.catch_up()
+        machine = self._watch.machine
+        faults = [
+            OwnFault(
+                error=sign_fault(machine, each.kind),
+                kind=each.kind.value,
+                since=rfc3339(each.since),
+                evidence=each.evidence,
+            )
+            for each in await self._watch.list_faults(callers_disk)
+        ]
+        return MachineHealth(machine=machine, faults=faults)
+
+    async def clear(self, callers_disk: int = 0) -> MachineHealth:
+        """Raises `StoreError`."""
+        before = await self.check(callers_disk)
+        await self._watch.clear()
+        after = await self.check(callers_disk)
+        cleared = [each for each in before.faults if each not in after.faults]
+        return MachineHealth(machine=after.machine, faults=after.faults, cleared=cleared)

@@ -1,0 +1,151 @@
+"""Real nodes give a broken machine one issue, hold its symptoms, and fail `machines check` only there."""
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from tests import forked
+from tests.fleet.filing_node import BY_HAND
+from tests.fleet.machines import Machine, let_file, wait_for
+from tests.fleet.shop import eventually
+from tests.releases import unpack_release
+from tests.sender import error
+
+XID = "[ 8123.456789] NVRM: Xid (PCI:0000:3b:00): 79, pid=4242, GPU has fallen off the bus.\n"
+ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
+SYMPTOMS = (
+    "CUDA error: unspecified launch failure",
+    "No CUDA GPUs are available",
+    "CUBLAS_STATUS_NOT_INITIALIZED",
+)
+BUG = "CUDA error: an illegal memory access was encountered"
+FAULT = "gpu-7 has a GPU fault"
+NAMED = {"AGGREGATOR_NODE_NAME": "gpu-7"}
+
+
+def cuda_error(message, **more):
+    return {"type": "RuntimeError", "message": message, "service": "trainer", "count": 3} | more
+
+
+def make_machine(directory, stack):
+    machine = Machine(directory, stack)
+    machine.environment["AGGREGATOR_NODE_NAME"] = directory.name
+    return machine
+
+
+def run_machines(machine, *words):
+    command = [sys.executable, "-m", "node.cli", "--config", str(machine.config), "machines", *words]
+    return forked.run(command, env=machine.environment, cwd=machine.directory)
+
+
+def follow_kernel(machine):
+    command = [sys.executable, "-m", "aggregator", "follow", "--service", "kernel"]
+    variables = machine.environment | {"AGGREGATOR_SOCKET": str(machine.socket)}
+    subprocess.run(command, input=XID, text=True, env=variables, check=True, capture_output=True)
+
+
+def test_one_node_files_a_fault_holds_its_symptom_and_fails_the_check(shop, start):
+    node = start(BY_HAND, environment=NAMED)
+    node.report(cuda_error(ECC["message"]), error(1))
+    node.bundle()
+    assert [each["title"] for each in shop.open_issues()] == [FAULT]
+    checked = node.run_cli("machines", "check")
+    assert (checked.returncode, checked.stdout.startswith(f"{FAULT}: RuntimeError: CUDA error")) == (
+        1,
+        True,
+    )
+    assert node.run_cli("errors").stdout.count("held: GPU fault") == 2
+
+
+@pytest.mark.long
+def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop, tmp_path):
+    def list_events():
+        lines = told.read_text().split("\n")[:-1] if told.exists() else []
+        return [event["title"] for line in lines for event in json.loads(line)["events"]]
+
+    told = tmp_path / "told"
+    with ExitStack() as stack:
+        full = make_machine(tmp_path / "gpu-1", stack)
+        let_file(full, shop)
+        script = f'read -r line; printf "%s\\n" "$line" >> {told}'
+        full.run("config", "set", "notify.command", json.dumps(["sh", "-c", script]))
+        full.environment |= {"AGGREGATOR_NOTIFY_EVENTS": "first", "AGGREGATOR_NOTIFY_INTERVAL": "1s"}
+        full.found()
+        light = make_machine(tmp_path / "gpu-7", stack).join(full.invite("--light"))
+        assert run_machines(light, "check").returncode == 3
+        light.start()
+        assert run_machines(light, "check").stdout == "gpu-7 has no known fault.\n"
+
+        follow_kernel(light)
+        light.report_now([cuda_error(each, release="2.0") for each in SYMPTOMS])
+        wait_for(lambda: len(full.control.errors()) == 5)
+        full.report_now([cuda_error(BUG)])
+        wait_for(lambda: {f"RuntimeError: {BUG}", FAULT} <= set(list_events()))
+        assert sorted(list_events()) == [f"RuntimeError: {BUG}", FAULT]
+        full.control.bundle(dry_run=False)
+        issues = {each["title"]: each for each in shop.open_issues()}
+        assert sorted(issues) == [f"RuntimeError: {BUG}", FAULT]
+        assert all(
+            each in issues[FAULT]["body"].replace("\\", "") for each in (*SYMPTOMS, "fallen off the bus")
+        )
+
+        assert [run_machines(each, "check").returncode for each in (full, light)] == [0, 1]
+        assert [(row.machine, row.faults) for row in full.control.light_machines()] == [
+            ("gpu-7", ["GPU fault"])
+        ]
+        assert f"#{issues[FAULT]['number']}" in run_machines(full).stdout.partition("FAULTY MACHINE")[2]
+        (held,) = [row for row in full.control.errors() if SYMPTOMS[1] in row.title]
+        assert "held, because it began with the GPU fault of gpu-7" in full.run("show", held.signature)
+        assert held.title in full.run("show", held.held_by[0].error)
+        verdict = json.loads(full.run("releases", "check", "2.0", "--json", check=False))
+        assert (verdict["passed"], "a fault of its machine" in verdict["reason"]) == (None, True)
+
+        full.report_now([cuda_error(SYMPTOMS[1], count=1, release="2.0")])
+        wait_for(lambda: held.title in list_events())
+        assert json.loads(full.run("releases", "check", "2.0", "--json", check=False))["passed"] is False
+
+        light.kill()
+        light.start()
+        assert run_machines(light, "check").returncode == 1
+        assert run_machines(light, "clear").stdout.startswith("Cleared the GPU fault of gpu-7.")
+        assert run_machines(light, "check").returncode == 0
+        shop.act("close", issues[FAULT]["number"])
+        wait_for(lambda: full.control.bundle(dry_run=False) and not full.control.faults())
+
+
+@pytest.mark.long
+def test_neither_a_fault_nor_an_error_with_its_wording_gets_an_automatic_fix(shop, start):
+    shop.hub.steer("/commits", {"repository": shop.name, "files": {"train.py": "print(1)\n"}})
+    node = start({"pulls.repositories": [shop.name]}, environment=NAMED)
+    node.report(cuda_error(ECC["message"]))
+    eventually(shop.open_issues, "the issue of the fault", shown=node.story)
+    node.decide("refile", node.error("RuntimeError")["signature"])
+    (row,) = eventually(lambda: node.cli("pulls", "list"), "the reason", shown=node.story)
+    assert row["group"] == node.error("RuntimeError")["signature"]
+    assert "points to a broken or full machine" in row["why"]
+
+
+@pytest.mark.long
+def test_a_node_of_4f0f8478_shares_the_fleet_and_gives_no_verdict_on_its_machine(shop, tmp_path):
+    with ExitStack() as stack:
+        new = make_machine(tmp_path / "gpu-7", stack)
+        let_file(new, shop)
+        new.found()
+        old = Machine(tmp_path / "old", stack).join(new.invite())
+        environment = dict(old.environment)
+        old.environment["PYTHONPATH"] = str(unpack_release("4f0f8478"))
+        old.start()
+        old.environment = environment
+        new.wait_linked(old)
+
+        new.report_now([cuda_error(ECC["message"]), cuda_error(SYMPTOMS[0])])
+        wait_for(lambda: len(old.control.errors()) == 3)
+        assert [row.severity for row in old.control.errors() if row.title == FAULT] == ["critical"]
+        wait_for(lambda: new.control.bundle(dry_run=False) and shop.open_issues())
+        assert [each["title"] for each in shop.open_issues()] == [FAULT]
+        checked = run_machines(old, "check")
+        assert (checked.returncode, "too old" in checked.stderr) == (3, True)
+        assert "gpu-7" in run_machines(old).stdout

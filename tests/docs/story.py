@@ -25,9 +25,9 @@ from tests.short_paths import find_short_parent
 _ON_A_REAL_MACHINE = ("make ", "sudo ")
 # These commands change nothing, so they are repeated until the fleet has caught up with the guide.
 _QUERY = re.compile(
-    r"aggregator (errors|show|occurrences|explain|status|machines|leader|jobs|releases|ci$|pulls list|rules$)"
+    r"aggregator (errors|show|occurrences|explain|status|machines(?! clear)|leader|jobs|releases|ci$|pulls list|rules$)"
 )
-_FAILS = re.compile(r"python3 (checkout|export)|/srv/missing|releases check")
+_FAILS = re.compile(r"python3 (checkout|export)|/srv/missing|releases check|machines check")
 # These parts of an output may differ from run to run.
 _VARYING = re.compile(
     "|".join(

@@ -25,6 +25,11 @@ class FaultEvidence(NamedTuple):
     last: float
     machine_facts: Mapping[str, str]
 
+    @property
+    def text(self) -> str:
+        """The error's title, without the type that every log line gets."""
+        return self.error.title.removeprefix("Error: ")
+
 
 def may_be_evidence(record: ErrorRecord) -> bool:
     """Whether a record is about the machine whose node counts it."""
@@ -40,7 +45,7 @@ def make_fault_record(machine: str, evidence: FaultEvidence) -> ErrorRecord:
     """The record has no release, because no release causes or fixes a fault."""
     return ErrorRecord(
         type=describe_fault(machine, evidence.kind),
-        message=evidence.error.title,
+        message=evidence.text,
         severity="critical",
         service=evidence.error.service,
         environment=evidence.error.environment,

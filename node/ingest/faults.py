@@ -140,11 +140,9 @@ class FaultWatch:
         ended = self._cleared if evidence.kind is FaultKind.FULL_DISK else max(self._cleared, booted)
         if evidence.last > ended and evidence.kind not in self._active:
             since = int(max(evidence.first, ended))
-            self._active[evidence.kind] = ActiveFault(evidence.kind, since, evidence.error.title)
+            self._active[evidence.kind] = ActiveFault(evidence.kind, since, evidence.text)
             self._is_saved = False
-            log.warning(
-                "this machine has a fault", kind=evidence.kind.value, reason=evidence.error.title
-            )
+            log.warning("this machine has a fault", kind=evidence.kind.value, reason=evidence.text)
 
     # The present faults
 

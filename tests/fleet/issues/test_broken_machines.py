@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests import forked
+from tests.docs.commands import ROOT, blocks
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import eventually
@@ -114,6 +115,32 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         assert run_machines(light, "check").returncode == 0
         shop.act("close", issues[FAULT]["number"])
         wait_for(lambda: full.control.bundle(dry_run=False) and not full.control.faults())
+
+
+@pytest.mark.parametrize("status", [0, 1, 3])
+def test_the_scripts_of_the_guide_drain_only_on_a_fault(tmp_path, status):
+    stubs = {
+        "aggregator": f"printf '{FAULT}: Xid 79\\nmore\\n'; exit {status}",
+        "id": "echo 0",
+        "scontrol": f'echo "$@" >> {tmp_path}/calls',
+        "systemctl": f'echo "$@" >> {tmp_path}/calls',
+    }
+    for name, text in stubs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    (tmp_path / "calls").touch()
+    slurm, runner = blocks("bash", ROOT / "docs/guide/machines.md")
+    variables = {"PATH": f"{tmp_path}:/usr/bin:/bin", "SLURMD_NODENAME": "gpu-7"}
+    subprocess.run(
+        ["sh", "-c", slurm.replace("/usr/local/bin", str(tmp_path))], env=variables, check=True
+    )
+    hook = subprocess.run(["bash", "-ec", runner], env=variables, capture_output=True)
+    drained = [
+        f"update NodeName=gpu-7 State=DRAIN Reason={FAULT}: Xid 79",
+        "stop --no-block actions.runner.*",
+    ]
+    calls = (tmp_path / "calls").read_text().splitlines()
+    assert (hook.returncode, calls) == ((1, drained) if status == 1 else (0, []))
 
 
 @pytest.mark.long

@@ -138,7 +138,7 @@ class Pod:
         return [*command, "setpriv", "--inh-caps=-all", "--bounding-set=-all", "--no-new-privs", *user]
 
     def _variables(self, container):
-        facts = {"metadata.name": self.name}
+        facts = {"metadata.name": self.name, "spec.nodeName": f"host-of-{self.name}"}
         return {
             "PATH": "/opt/bin:/usr/bin:/bin",
             "PYTHONPATH": str(ROOT),

@@ -9,6 +9,7 @@ from node.config.values import is_peer_id
 
 # characters that may stand for a peer (its end; all begin alike) or an invitation (its beginning)
 SHORTEST = 6
+NAMED = 5  # A message lists this many nodes that share a name.
 INVITATION_ID = re.compile("[0-9a-f]{64}")
 
 
@@ -17,6 +18,12 @@ def find_subject(replica: Replica, name: str, lift: bool) -> str:
     if replica.state.read(kinds.BAN, name) is not None:
         return name
     found = _find_hosts(replica, name)
+    if len(found) > 1:  # The sidecars on one host share its name.
+        ids = ", ".join(peer[-SHORTEST:] for peer in sorted(found)[:NAMED])
+        raise UnknownNameError(
+            f"{name} does not match exactly one machine: {len(found):,} nodes have this name, such as {ids}. "
+            "Give the ID of one node, or the ID of their invitation"
+        )
     if not found and len(name) >= SHORTEST:
         found = {
             *_search(replica, name),

@@ -106,5 +106,5 @@ def test_pods_found_a_fleet_that_gets_the_last_error_of_a_job(tmp_path_factory):
         first.host = HOSTS[2]  # a new pod has the old volume, and another address
         control = wait_control(first.start())
         (row,) = wait_for(control.errors)
-        wait_for(lambda: "crawler-x7" in first.run("aggregator", "show", row.signature).stdout)
+        wait_for(lambda: "host-of-crawler-x7" in first.run("aggregator", "show", row.signature).stdout)
         assert "9d" in first.run("aggregator", "config", "show").stdout

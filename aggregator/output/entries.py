@@ -263,7 +263,8 @@ class Gatherer:
             elif (logged := self._read(index)) is not NO_LINE or is_other(text):
                 is_own = logged.process == first.process
                 foreign += not is_own
-                if not logged.continues and (is_own or foreign > FOREIGN_LINES):
+                is_other_fault = logged.only_repeats and logged.message != first.message
+                if (is_other_fault or not logged.continues) and (is_own or foreign > FOREIGN_LINES):
                     return
             # Only where entries begin with a time, a line without one continues an entry.
             elif (

@@ -3,6 +3,9 @@
 The kernel prints several lines for one event, full of addresses and counters. So one line stands for the event, and its
 message keeps only what tells events apart. A signature masks numbers and file names, but it keeps a quoted word
 before `was ended by` and after `of type`.
+
+A node recognises a faulty machine by the beginning of a message. So a line that proves a fault is always an error of
+its own, even if it belongs to the event of the line before it.
 """
 
 import re
@@ -13,12 +16,13 @@ from aggregator.output.levels import LogLine
 # ruff: noqa: E501 - an expression reads better on one line than in pieces
 
 # Each fault has one of these in small letters, or a word such as `error`.
-HINTS = ("killed", "fault", "trap", "nvrm", "gpu", "nvme", "fs (", "journal")
+HINTS = ("killed", "fault", "trap", "nvrm", "gpu", "nvme", "fs (", "journal", "readonly")
 
 # syslog, `dmesg -r` or `-x`, /dev/kmsg, and the times of dmesg
 _PREFIX = re.compile(
     r"^(?:(?:[\w:.+\-\[\] ]{1,99}? )??kernel: |<\d>|kern {1,4}:\w{1,6} {0,4}: |\d,\d{1,12},\d{1,18},[^; ]{1,40};)?"
     r"(?:\[(?: {0,9}\+?\d|[A-Z][a-z]{2}[ \d])[\w :.<>+]{4,40}+\](?:\[ {0,9}[TC]\d{1,9}\])? |\d{4}-[\d\-]{5}T\S{8,24}+ )?"
+    r"(?: {1,60}+(?=NVRM: (?:system has )?fallen off))?"  # dmesg indents the further lines of a message
 )
 _THREAD_NUMBER = re.compile(r"[\-_:/# ]\d++|'")
 _XIDS = {
@@ -39,10 +43,15 @@ class Event(NamedTuple):
     pattern: re.Pattern[str]
     message: str  # with the groups of the pattern; empty for a line that is never an error
     follows: bool  # it is an error only if no line about its topic comes directly before
+    only_repeats: bool = False  # it follows only a line with the same message
 
 
 def _event(topic: str, start: str, message: str = "", follows: bool = False) -> Event:
     return Event(topic, re.compile(f"^(?:{start})"), message, follows or not message)
+
+
+def _fault(topic: str, start: str, message: str) -> Event:
+    return _event(topic, start, message, follows=True)._replace(only_repeats=True)
 
 
 _KILLED = r"Killed process \d{1,9}(?:, UID \d{1,9},)? \((?P<program>.{1,32}?)\)(?![^ ,.])"
@@ -53,6 +62,9 @@ _XID_MESSAGE = "NVRM: Xid of type '{xid}': {meaning}"
 _AMD = r"(?:amdgpu(?: [\da-f:.]{12})?: |\[drm:[\w.]{1,60} \[amdgpu\]\] )"
 _DEVICE = r"(?P<device>[\w\-/!]{1,32}+)"
 _EXT = r"(?P<system>EXT[234]-fs|F2FS-fs|FAT-fs)"
+_READ_ONLY = "Remounting filesystem read-only"
+_SHUT_DOWN = "Filesystem has been shut down"
+_XFS_CAUSE = r"(?P<text>(?i:(?:metadata|log) I/O error)|Corruption[a-z\- ]{0,40})"
 
 _EVENTS = (
     _event("memory", rf"Memory cgroup out of memory: {_KILLED}", f"Memory cgroup out of memory: {_ENDED} SIGKILL"),
@@ -70,7 +82,7 @@ _EVENTS = (
     _event("gpu", rf"{_XID}.{{0,99}}Graphics (?:SM Global |Exception: (?:ESR|ChID))", _XID_MESSAGE, follows=True),
     _event("gpu", rf"{_XID}(?:(?<= 45)|(?<= 154))", _XID_MESSAGE, follows=True),  # the driver cleans up
     _event("gpu", _XID, _XID_MESSAGE),
-    _event("gpu", r"NVRM: .{0,60}has fallen off the bus", _XID_MESSAGE.format(xid=79, meaning=_XIDS["79"]), follows=True),
+    _fault("gpu", r"NVRM: .{0,120}fallen off the bus", _XID_MESSAGE.format(xid=79, meaning=_XIDS["79"])),
     _event("gpu", r"NVRM: .{0,40}RmInitAdapter failed", "NVRM: RmInitAdapter failed"),
     _event("gpu", r"NVRM: (?:GPU |A GPU crash dump|nvidia-bug-report|the NVIDIA kernel module is unloaded)"),
     _event("gpu", rf"{_AMD}.{{0,60}}?ring (?P<ring>[a-z]{{1,12}})\S{{0,20}} timeout", "amdgpu: ring {ring} timeout"),
@@ -102,9 +114,10 @@ _EVENTS = (
         rf"{_EXT} error \(device {_DEVICE}\)(?::| in) (?P<function>\w{{1,60}})",
         "{system} error (device {device}) in {function}",
     ),
+    _fault("disk", rf"{_EXT} \({_DEVICE}\): {_READ_ONLY}", f"{{system}} ({{device}}): {_READ_ONLY}"),
     _event(
         "disk",
-        rf"{_EXT} \({_DEVICE}\): (?P<text>Remounting filesystem read-only|I/O error while writing superblock|error, \w++)",
+        rf"{_EXT} \({_DEVICE}\): (?P<text>I/O error while writing superblock|error, \w++)",
         "{system} ({device}): {text}",
         follows=True,
     ),
@@ -114,12 +127,10 @@ _EVENTS = (
         rf"XFS \({_DEVICE}\): (?P<text>Metadata (?:corruption|CRC error) detected|Internal error)",
         "XFS ({device}): {text}",
     ),
-    _event(
-        "disk",
-        rf"XFS \({_DEVICE}\): (?P<text>(?i:(?:metadata|log) I/O error)|Corruption[a-z\- ]{{0,40}}|Filesystem has been shut down)",
-        "XFS ({device}): {text}",
-        follows=True,
-    ),
+    _fault("disk", rf"XFS \({_DEVICE}\): (?:{_SHUT_DOWN}|I/O Error Detected\. +Shutting down)", f"XFS ({{device}}): {_SHUT_DOWN}"),
+    _fault("disk", rf"XFS \({_DEVICE}\): {_XFS_CAUSE}.{{0,200}}Shutting down filesystem", "XFS ({device}): {text}"),
+    _event("disk", rf"XFS \({_DEVICE}\): {_XFS_CAUSE}", "XFS ({device}): {text}", follows=True),
+    _fault("disk", rf"BTRFS:? info \(device {_DEVICE}[^)]{{0,20}}\): forced readonly", f"BTRFS ({{device}}): {_READ_ONLY}"),
     _event(
         "disk",
         rf"BTRFS:? (?:error|critical|warning(?=.{{1,60}}\): (?:csum failed|checksum error))) \(device {_DEVICE}[^)]{{0,20}}\)"
@@ -150,5 +161,11 @@ def read_kernel(line: str) -> LogLine | None:
             parts["meaning"] = _XIDS.get(parts.get("xid", ""), "GPU fault")
             message = event.message.format_map(parts).strip()
             level = "error" if message else "warning"
-            return LogLine(level, message or text, process=event.topic, continues=event.follows)
+            return LogLine(
+                level,
+                message or text,
+                process=event.topic,
+                continues=event.follows,
+                only_repeats=event.only_repeats,
+            )
     return None

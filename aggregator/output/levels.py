@@ -29,6 +29,7 @@ class LogLine(NamedTuple):
     continues: bool = False  # it belongs to the last entry of its process, as `DETAIL:` does
     has_data: bool = False  # it shows a statement or a row, so only its own entry may show it
     is_header: bool = False  # the message follows in indented lines, and `message` names the logger
+    only_repeats: bool = False  # it continues only an entry that has the same message
 
     @property
     def is_error(self) -> bool:

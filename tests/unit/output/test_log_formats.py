@@ -182,8 +182,10 @@ KERNEL_EVENTS = [
     "[drm:amdgpu_job_timedout [amdgpu]] *ERROR* ring gfx_0.0.0 timeout, signaled seq=§\namdgpu 0000:65:00.0: amdgpu: GPU reset begin!",
     "ata1.00: error: { UNC }\ncritical medium error, dev sdb, sector § op 0x0:(READ)\nBuffer I/O error on dev sdb1, logical block §",
     "Buffer I/O error on dev dm-0, logical block §",
-    "EXT4-fs error (device sdb1): ext4_lookup:17: inode #§: comm ls: bad\nAborting journal on device sdb1-8.\nEXT4-fs (sdb1): Remounting filesystem read-only",
-    "XFS (sdb1): log I/O error -5\nXFS (sdb1): Filesystem has been shut down due to log error (0x2).",
+    "EXT4-fs error (device sdb1): ext4_lookup:17: inode #§: comm ls: bad\nAborting journal on device sdb1-8.",
+    "EXT4-fs (sdb1): Remounting filesystem read-only\nEXT4-fs (sdb1): I/O error while writing superblock",
+    "XFS (sdb1): log I/O error -5\nXFS (sdb1): metadata I/O error in xfs_buf_ioend",
+    "XFS (sdb1): Filesystem has been shut down due to log error (0x2).\nXFS (sdb1): Please unmount the filesystem",
     "BTRFS error (device sdb1): parent transid verify failed on § wanted §",
     "nvme nvme0: controller is down; will reset: CSTS=0x§",
 ]

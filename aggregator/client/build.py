@@ -82,6 +82,7 @@ class Builder:
             "count": capture.count,
             "handled": capture.handled,
             "ended": capture.ended,
+            "foreign": getattr(capture, "foreign", False),  # a program that runs since 0.10 lacks it
             "unless_since": capture.unless_since,
             "counted": getattr(capture, "counted", False),  # a program that runs since 0.3.1 lacks it
             "want": capture.answer is not None,

@@ -232,6 +232,7 @@ class Capture:
         "counted",
         "ended",
         "fingerprint",
+        "foreign",
         "handled",
         "held_since",
         "id",
@@ -268,6 +269,7 @@ class Capture:
         self.user: object = None  # the id of the person who met the error
         self.is_foreign = False  # from the log of another program, so this process is not described
         self.handled = False
+        self.foreign = False  # from the log of another machine, or of an earlier boot
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
         self.counted = False  # likewise

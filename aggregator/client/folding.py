@@ -78,28 +78,29 @@ class FoldingReporter:
         self._waiting: set[str] = set()  # ids of records since the last flush
         self._prepare = lru_cache(maxsize=16)(self._prepare_trace)  # it reads source files
 
-    def report(self, finding: Finding, service: str) -> None:
+    def report(self, finding: Finding, service: str, foreign: bool = False) -> None:
+        """`foreign`: the finding comes from another machine or an earlier boot."""
         trace = finding.trace
         type, message = (trace.raised.type, trace.raised.message) if trace else ("", finding.message)
         if len(message) > TEXT_CHARS:
-            self._send(self._describe(finding, service))
+            self._send(self._describe(finding, service, foreign))
             return
         # The node names the redacted texts, and a value may be a secret.
         message = self._builder.redact_message(message)
         stack = self._prepare(tuple(trace.lines))[1] if trace else ""
         shape = read_shape(message, (), stack)
         known = self._recall(
-            hash((service, finding.level, type, shape.key if shape else (message, stack)))
+            hash((service, foreign, finding.level, type, shape.key if shape else (message, stack)))
         )
         if shape and (variant := known.find(shape)) is not None:
-            self._hold((known, variant), finding, service)
+            self._hold((known, variant), finding, service, foreign)
         elif not shape and known.sent:  # an identical repeat needs no confirmation
-            self._hold((known, 0), finding, service)
+            self._hold((known, 0), finding, service, foreign)
         else:
             known.sent += 1
             # An answer may get lost or confirm nothing, so the 1st, 2nd, 4th, 8th … record asks.
             answer = ShapeAnswer(shape, known) if shape and known.sent.bit_count() == 1 else None
-            self._send(self._describe(finding, service) | {"answer": answer})
+            self._send(self._describe(finding, service, foreign) | {"answer": answer})
 
     def send_held(self) -> None:
         for record in self._held.values():
@@ -123,10 +124,15 @@ class FoldingReporter:
             del self._shapes[next(iter(self._shapes))]
         return known
 
-    def _hold(self, error: tuple[Confirmations, int], finding: Finding, service: str) -> None:
+    def _hold(
+        self, error: tuple[Confirmations, int], finding: Finding, service: str, foreign: bool
+    ) -> None:
         record = self._held.get(error)
         if record is None:
-            record = self._held[error] = self._describe(finding, service) | {"count": 0, "place": error}
+            record = self._held[error] = self._describe(finding, service, foreign) | {
+                "count": 0,
+                "place": error,
+            }
         record["count"] += 1
         if record["count"] == limits.COUNT or len(self._held) >= HELD:
             self.send_held()
@@ -136,14 +142,15 @@ class FoldingReporter:
         lines = prepare_trace(printed) if self._client.settings.stack_trace else []
         return lines, self._builder.redact_trace(lines)
 
-    def _describe(self, finding: Finding, service: str) -> dict[str, Any]:
+    def _describe(self, finding: Finding, service: str, foreign: bool) -> dict[str, Any]:
         trace = finding.trace
         logged = finding.message.partition("\n")[0] if trace and self._client.settings.log_lines else ""
         return {
             "context": {"logged": logged} if logged else None,
             "message": trace.raised.message if trace else finding.message,
             "type": trace.raised.type if trace else None,
-            "place": _name_place(finding),
+            "place": (_name_place(finding), foreign),
+            "foreign": foreign,
             "service": service or None,
             "severity": "high" if finding.level == "fatal" and not trace else None,
             "stack_trace": self._prepare(tuple(trace.lines))[0] if trace else (),

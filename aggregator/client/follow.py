@@ -17,6 +17,7 @@ from aggregator.client import api, journal
 from aggregator.client.client import Client
 from aggregator.client.dry_run import DryRun
 from aggregator.client.folding import FoldingReporter
+from aggregator.client.foreign import ThisMachine
 from aggregator.client.journal_tail import KERNEL, QUIET, RECENT, JournalTail, find_cursor, warn
 from aggregator.client.settings import Settings, read_variable
 from aggregator.output.lines import LINE_BYTES, LineSplitter
@@ -25,6 +26,7 @@ from aggregator.output.stream import Finding, LogReader
 PAUSE = 1.0  # seconds without a further line, after which a stack trace is complete
 NOTICE_LINES = 200  # without a level or a stack trace, after which the user hears of `--match`
 POSITIONS = 1_000  # of one journal, that wait to be saved; then the oldest is skipped
+OTHER_BOOT = "(other boot)"  # This mark in a source keeps its lines apart from the lines of this boot.
 
 
 class Follower:
@@ -35,13 +37,17 @@ class Follower:
     ) -> None:
         self.reader = LogReader(match)
         self._reporter = client if isinstance(client, DryRun) else FoldingReporter(client)
+        self._machine = ThisMachine("" if isinstance(client, DryRun) else client.settings.host)
         self._has_match = bool(match)
         self._has_checked = is_known_format
         self._count = 0  # of lines, at the last tick
         self._positions: dict[JournalTail, deque[tuple[int, str]]] = {}  # each with its last line
 
-    def feed(self, lines: Sequence[str], service: str, process: str = "") -> None:
+    def feed(self, lines: Sequence[str], service: str, process: str = "", boot: str = "") -> None:
+        """`boot`: the id of the boot in which the lines were written, if it is known."""
         source = f"{quote(service, errors='replace')}[{process or 0}]"
+        if self._machine.is_other_boot(boot):
+            source += OTHER_BOOT
         if not self._has_checked and len(lines) >= (first := NOTICE_LINES - self.reader.count):
             self._report(self.reader.feed(lines[:first], source))
             self._report(self.reader.flush(self._count))  # only a flush looks for stack traces
@@ -69,7 +75,12 @@ class Follower:
 
     def _report(self, findings: Sequence[Finding]) -> None:
         for finding in findings:
-            self._reporter.report(finding, unquote(finding.source.partition("[")[0]))
+            service = unquote(finding.source.partition("[")[0])
+            if isinstance(self._reporter, DryRun):
+                self._reporter.report(finding, service)
+            else:
+                foreign = OTHER_BOOT in finding.source or self._machine.is_foreign(finding.head)
+                self._reporter.report(finding, service, foreign)
 
     def _save_positions(self) -> None:
         settled, reporter = self.reader.settled, self._reporter
@@ -210,7 +221,8 @@ def _follow_journal(
         for entry in entries:
             service = options.service or journal.name_service(entry.unit or tails[tail] or "kernel")
             # Drivers give the priority of an error to many harmless lines.
-            follower.feed(_with_level(entry) if tails[tail] else entry.lines, service, entry.process)
+            lines = _with_level(entry) if tails[tail] else entry.lines
+            follower.feed(lines, service, entry.process, entry.boot)
         if entries:
             follower.save_later(tail, entries[-1].position)
 

@@ -19,6 +19,7 @@ class Entry(NamedTuple):
     priority: int  # as in syslog: 3 is an error, and less is worse
     reported: str  # the exit status, if `note_reported` wrote the entry
     position: str = ""  # its cursor
+    boot: str = ""  # the id of the boot in which it was written
 
 
 def read_entry(line: str | bytes) -> Entry | None:
@@ -36,6 +37,7 @@ def read_entry(line: str | bytes) -> Entry | None:
             int(fields.get("PRIORITY", 6)),
             str(fields.get("AGGREGATOR_STATUS", "")),
             str(fields.get("__CURSOR", "")),
+            str(fields.get("_BOOT_ID", "")),
         )
     except (ValueError, TypeError, KeyError):
         return None

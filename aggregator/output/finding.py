@@ -16,3 +16,4 @@ class Finding(NamedTuple):
     own: int = 1  # how many of `logs` are its own
     source: str = ""  # as its wrappers name it
     process: str = ""  # as its logger names it
+    head: str = ""  # the beginning of its first line with all wrappers, which may name a host and a time

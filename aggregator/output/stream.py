@@ -19,6 +19,7 @@ OPEN_LINES = 120  # a finding this close to the end may still grow
 KEPT_LINES = 500  # a stack trace may have begun in them
 LOG_LINES = 20  # before a finding, that are returned with it
 FIRST_LINES = 1_000  # in which `has_understood` looks for any level
+HEAD_CHARS = 4_096  # An entry of the journal in JSON has its fields in any order.
 
 
 class _Found(NamedTuple):
@@ -39,6 +40,8 @@ class LogReader:
         self._unwrapper = Unwrapper()
         self._lines: list[Line] = []
         self._numbers: list[int] = []  # of each line; 0 if it belongs to a returned finding
+        self._heads: list[str] = []  # for each line, see `Finding.head`
+        self._head = ""
         self._chars = 0
         self._recent = RecentFailures()
         self._supervised = SupervisedFailures()
@@ -53,6 +56,8 @@ class LogReader:
         found: list[Finding] = []
         for line in lines:
             self.count += 1
+            if not line.startswith(" "):  # dmesg and journalctl indent the further lines of an entry
+                self._head = line[:HEAD_CHARS]
             self._add(self._unwrapper.feed(line, source))
             if len(self._lines) >= LINES or self._chars >= CHARS:
                 found += self.flush(self.count - min(OPEN_LINES, len(self._lines) // 8))
@@ -73,6 +78,7 @@ class LogReader:
         for line in lines:
             self._lines.append(line)
             self._numbers.append(self.count)
+            self._heads.append(self._head)
             self._chars += len(line.text)
             if not self.has_understood and self.count <= FIRST_LINES:
                 self.has_understood = bool((logged := read_head(line.text)) and logged.level)
@@ -99,6 +105,7 @@ class LogReader:
                 own=len(own),
                 source=lines[0].source,
                 process=entry.logged.process,
+                head=self._heads[indexes[0]],
             )
             yield _Found(indexes, finding, entry.is_harmless)
 
@@ -116,7 +123,7 @@ class LogReader:
                 complete.append(finding)
             for index in indexes:
                 self._numbers[index] = 0
-        del self._lines[:drop], self._numbers[:drop]
+        del self._lines[:drop], self._numbers[:drop], self._heads[:drop]
         self._chars = sum(len(line.text) for line in self._lines)
         self._settled = max(self._settled, settled)
         return complete

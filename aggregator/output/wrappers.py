@@ -181,6 +181,17 @@ def remove_prefix(line: str) -> str:
     return line
 
 
+def find_syslog_host(line: str) -> tuple[str, str]:
+    """The host that a line of syslog names, and that line without outer wrappers. The host is empty for other lines."""
+    for _ in range(DEPTH):
+        if not (found := _PREFIX.match(line)):
+            break
+        if found.lastgroup in _SYSLOG_FORMS:
+            return found[f"{found.lastgroup}_source"].partition(" ")[0], line
+        line = line[found.end() :]
+    return "", line
+
+
 def remove_time(line: str) -> str:
     """`line` without a leading time, which may be the program's own. BuildKit's summary has seconds there."""
     return line[found.end() :] if (found := _TIME.match(line)) else line

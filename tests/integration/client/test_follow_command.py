@@ -5,11 +5,15 @@ import os
 import signal
 import subprocess
 import sys
+import time
+from collections import Counter
 from contextlib import closing, contextmanager
+from pathlib import Path
 
 import pytest
 
 from aggregator.client import journal
+from aggregator.client.foreign import BOOT_ID
 from aggregator.client.journal_tail import JournalTail
 from tests.fleet.shop import eventually
 from tests.integration.fake_node import FakeNode
@@ -204,3 +208,39 @@ def test_kernel_is_followed_beside_a_unit_without_the_noise_of_drivers(machine, 
     machine.run("--kernel", "-u", "mill")
     assert sorted(record["service"] for record in node.records) == ["kernel", "mill"]
     assert len(machine.cursors()) == 2
+
+
+def count_by_origin(node):
+    counts = Counter()
+    for record in node.records:
+        counts[record["message"], record.get("foreign", False)] += record["count"]
+    return counts
+
+
+@pytest.mark.long
+def test_storm_of_another_host_is_not_folded_with_local_lines(machine, node):
+    now = time.strftime("%b %e %H:%M:%S")
+    hosts = ["far-away", "gpu-7", "far-away"] * 400
+    log = "".join(f"{now} {host} kernel: I/O error, dev sda, sector 8\n" for host in hosts)
+    machine.run(given=log, AGGREGATOR_HOST="gpu-7")
+    assert count_by_origin(node) == {
+        ("I/O error, dev sda", True): 800,
+        ("I/O error, dev sda", False): 400,
+    }
+
+
+@pytest.mark.long
+def test_indented_line_has_the_time_of_its_message(machine, node):
+    old = "[Mon May 14 18:02:44 2001] "
+    lost = "NVRM: fallen off the bus and is not responding to commands."
+    machine.run(given=f"{old}NVRM: The NVIDIA GPU 0000:17:00.0\n{' ' * len(old)}{lost}\n")
+    assert [record["foreign"] for record in node.records] == [True]
+
+
+@pytest.mark.long
+def test_entries_of_an_earlier_boot_are_foreign(machine, node):
+    remount = "EXT4-fs (sda1): Remounting filesystem read-only"
+    machine.log(remount, _BOOT_ID="0" * 32)
+    machine.log(remount, _BOOT_ID=Path(BOOT_ID).read_text().strip().replace("-", ""), _HOSTNAME="other")
+    machine.run("--kernel")
+    assert count_by_origin(node) == {(remount, True): 1, (remount, False): 1}

@@ -1,0 +1,95 @@
+"""Decides whether a log line was written on another machine, or before this machine last booted.
+
+Such a line is counted like any other, but it is no evidence that this machine is faulty now. The id of a boot is
+certain, and is the same within a container. A line without that id is judged by its host name and its time.
+"""
+
+import os
+import re
+import time
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+from aggregator.client.settings import read_variable
+from aggregator.output.wrappers import find_syslog_host
+
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+ROUNDING = 2.0  # seconds; many formats leave out the fraction of a second
+NO_HOSTS = ("", "-", "localhost", "localhost.localdomain")
+
+_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+_JOURNAL_FIELD = re.compile(r'"(_BOOT_ID|_HOSTNAME)" ?: ?"([\w.\-]{1,255}+)"')
+# The kernel's lines are also read behind prefixes that are no known form of syslog.
+_KERNEL_HOST = re.compile(r"(?:^| )(?!kern\.)(\w[\w.\-]{0,98}+) (?:kern\.\w{1,7} )?kernel: ")
+_TIME = re.compile(
+    r"(?:<\d{1,3}>(?:1 )?|kern {1,4}:\w{1,6} {0,4}: )?\[?(?:[A-Z][a-z]{2} )??"
+    r"(?:(?P<iso>\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d)(?:[.,]\d{1,9})?(?P<zone>Z| UTC|[+\-]\d\d:?\d\d)?"
+    rf"|(?P<month>{'|'.join(_MONTHS)}) {{1,2}}(?P<day>\d\d?) (?P<clock>\d\d:\d\d:\d\d)(?: (?P<year>\d{{4}})\])?"
+    r"|(?P<unix>\d{10})\.\d{6} )"
+)
+
+
+class ThisMachine:
+    """`name`: a further name of this machine, because a container has a host name of its own."""
+
+    def __init__(self, name: str = "") -> None:
+        names = (os.uname().nodename, read_variable("AGGREGATOR_NODE_NAME"), name)
+        self._names = [each.lower() for each in names if each]
+        self._boot = ""
+        with suppress(OSError), open(BOOT_ID, encoding="ascii") as file:
+            self._boot = file.read().strip().replace("-", "")
+
+    def is_other_boot(self, boot: str) -> bool:
+        return bool(boot and self._boot) and boot != self._boot
+
+    def is_foreign(self, line: str) -> bool:
+        """`line`: as it stands in the log, with the prefix of syslog or as an entry of the journal in JSON."""
+        fields = dict[str, str](_JOURNAL_FIELD.findall(line) if line.startswith("{") else ())
+        if self._boot and "_BOOT_ID" in fields:
+            return self.is_other_boot(fields["_BOOT_ID"])
+        host, line = find_syslog_host(line)
+        if not host and " kernel: " in line and (found := _KERNEL_HOST.search(line)):
+            host = found[1]
+        if self._is_other_host(host or fields.get("_HOSTNAME", "")):
+            return True
+        written = _read_time(line, is_syslog=bool(host))
+        return written is not None and written < _find_boot_time() - ROUNDING
+
+    def _is_other_host(self, host: str) -> bool:
+        """`gpu-7` is the same host as `gpu-7.example.org`, but `gpu-7.example.com` is not."""
+        host = host.lower().removesuffix(".")
+        return host not in NO_HOSTS and not any(
+            f"{host}.".startswith(f"{name}.") or name.startswith(f"{host}.") for name in self._names
+        )
+
+
+def _find_boot_time() -> float:
+    """In Unix seconds. It changes when the clock is set."""
+    return time.time() - time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+def _read_time(line: str, is_syslog: bool) -> float | None:
+    """The time at the beginning of a line, in Unix seconds. Syslog and dmesg use the local time zone."""
+    found = _TIME.match(line)
+    if not found:
+        return None
+    if found["unix"]:
+        return float(found["unix"])
+    if found["iso"] and not (found["zone"] or is_syslog):  # A program may log in any time zone.
+        return None
+    try:
+        if found["iso"]:
+            return datetime.fromisoformat(
+                found["iso"] + (found["zone"] or "").replace(" UTC", "Z")
+            ).timestamp()
+        return _complete_year(found).timestamp()
+    except (ValueError, OverflowError):
+        return None
+
+
+def _complete_year(found: re.Match[str]) -> datetime:
+    """A date without a year is the latest one that is not in the future. Raises `ValueError`."""
+    date = f"{_MONTHS.index(found['month']) + 1:02}-{found['day']:0>2}"
+    tomorrow = datetime.now() + timedelta(days=1)
+    year = found["year"] or tomorrow.year - (date > f"{tomorrow:%m-%d}")
+    return datetime.fromisoformat(f"{year}-{date} {found['clock']}")

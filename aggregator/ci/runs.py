@@ -158,6 +158,7 @@ class Job(msgspec.Struct, frozen=True):
     check: int = 0  # id of its check run
     steps: tuple[Step, ...] = ()
     is_running: bool = False
+    runner: str = ""  # the name of its runner, if that is self-hosted
 
     @property
     def seconds(self) -> int:

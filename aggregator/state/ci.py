@@ -136,6 +136,7 @@ class CiError(msgspec.Struct, frozen=True):
     reasons: tuple[str, ...] = ()  # hashes of those that its tests had before the streak
     new_reasons: dict[str, tuple[str, str]] = {}  # the others, each with its `commits`
     outage: CiOutage | None = None  # then it belongs to no single workflow
+    runners: tuple[str, ...] = ()  # the self-hosted runners that had it, the latest first
 
     @property
     def is_open(self) -> bool:

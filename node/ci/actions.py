@@ -25,6 +25,7 @@ from aggregator.ci.calls import (
     RunPage,
 )
 from aggregator.ci.logs.analyze import Analysis, Analyzer
+from aggregator.ci.runners import name_own_runner
 from aggregator.ci.runs import RED, Job, Run, Step
 from aggregator.github import Call, NotSent, Rejected
 from aggregator.reason import Reason
@@ -85,6 +86,8 @@ class WireJob(msgspec.Struct):
     check_run_url: str = ""
     steps: list[WireStep] | None = None
     status: str | None = None
+    labels: list[str] | None = None
+    runner_group_name: str | None = None
 
 
 class WireWorkflow(msgspec.Struct):
@@ -150,6 +153,7 @@ def job_of(wire: WireJob) -> Job:
         check=int(check) if check.isdecimal() else wire.id,
         steps=tuple(Step(each.name, each.conclusion or "") for each in wire.steps or ()),
         is_running=wire.status == "in_progress" and bool(wire.runner_name or wire.steps),
+        runner=name_own_runner(wire.runner_name or "", wire.runner_group_name or "", wire.labels or ()),
     )
 
 

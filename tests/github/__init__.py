@@ -27,6 +27,7 @@ it a collaborator at the same time.
                           seconds, times, fork, jobs: [{name, conclusion, steps, log, seconds, runner, annotations}]}
                           plant workflow runs. `fork: null` is a deleted fork, `log: null` a missing log
                           steps: [{name, conclusion}]. A job with `after` begins so many seconds after its run
+                          A job with {self_hosted: name} ran on that self-hosted runner
                           {tag} instead of `branch` also creates the tag. {status: "waiting"} awaits an approval
                           The title is the commit's subject for a push, else the workflow's name. {title} replaces
                           it, and {run_name} replaces the run's `name`, too

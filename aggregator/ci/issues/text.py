@@ -16,7 +16,7 @@ from aggregator.ci.issues.body import ADVICE_END, read_key_line, replace_parts
 from aggregator.ci.logs.advice import split_advice
 from aggregator.ci.logs.record import TESTS, bare_test, failed_job_of, key_line_of
 from aggregator.ci.runs import JOB_CHARS, TAGS, short_hash
-from aggregator.ci.states.flaky import IN_A_ROW
+from aggregator.ci.states.flaky import IN_A_ROW, NAMED_RUNNERS
 from aggregator.github import Issue
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
@@ -173,15 +173,16 @@ def status_line(error: CiError, settings: FilingSettings, now: float, turn: int)
     hidden = f"<!-- error-aggregator-ci workflow={error.workflow} turn={turn} count={error.count} -->"
     if settings.node == WITHOUT_FLEET:
         hidden += f"<!-- ci-state {base64.urlsafe_b64encode(msgspec.msgpack.encode(error)).decode()} -->"
+    ending = f"{_name_runners(error)} {hidden}"
     if error.outage:
-        return f"{ci_outage_text.status(error, error.outage, now)} {hidden}"
+        return f"{ci_outage_text.status(error, error.outage, now)}{ending}"
     if error.is_flaky:
         state = f"{_FLAKY} it failed in {_rate(error)}, last in {_last_failure(error)}."
         if error.flaky_by == "returns":
             state += (
                 f" It counts as flaky, because it failed three separate times within 30 days. {_RETURNS}"
             )
-        return f"{state} {hidden}"
+        return f"{state}{ending}"
     place, since = code_span(error.branch), dated_time(error.since)
     state = f"**Broken** on {place} since {since} UTC."
     if _is_on_tag(error):
@@ -193,7 +194,18 @@ def status_line(error: CiError, settings: FilingSettings, now: float, turn: int)
     if error.flaky_by:
         state += " It is also known to be flaky."
     often = f"{plural(error.count, 'time')}, last " if error.count > 1 else ""
-    return f"{state} It failed {often}in {_last_failure(error)}. {_commits(error)} {hidden}"
+    return f"{state} It failed {often}in {_last_failure(error)}. {_commits(error)}{ending}"
+
+
+def _name_runners(error: CiError) -> str:
+    if not error.runners:
+        return ""
+    names = [code_span(each) for each in error.runners[:NAMED_RUNNERS]]
+    if len(error.runners) > NAMED_RUNNERS:
+        names.append("others")
+    return (
+        f" It occurred on the self-hosted {'runners' if names[1:] else 'runner'} {join_with_and(names)}."
+    )
 
 
 def shows_flaky(body: str) -> bool:

@@ -190,7 +190,12 @@ def describe_run(run: Run, *, has_jobs: bool) -> JobFailure:
 def describe_job(run: Run, job: Job, log: Analysis | str) -> JobFailure:
     about = _about(run)
     about = replace(
-        about, job=job.name, step=job.step, seconds=job.seconds, url=f"{about.url}/job/{job.id}"
+        about,
+        job=job.name,
+        step=job.step,
+        seconds=job.seconds,
+        url=f"{about.url}/job/{job.id}",
+        runner=job.runner,
     )
     name = without_matrix(job.name)
     if isinstance(log, str):

@@ -65,6 +65,7 @@ class FailedJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     fix: bool = True  # these two as in `Analysis`
     style_report: tuple[str, ...] = ()
     title: str = ""  # of a manual run that has one of its own
+    runner: str = ""  # as in `Job`
 
 
 class JobFailure(NamedTuple):

@@ -11,7 +11,7 @@
 An error stays known as flaky. Taking in an attempt twice changes nothing, so a new filer may read runs again.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -31,6 +31,7 @@ IN_A_ROW = 10  # red commits that make a flaky error broken
 # These keep an error within the size of one decision.
 RED_JOBS, OCCURRENCES, JOBS_OF_OCCURRENCE, NUMBERS, NAMED_JOBS, NAME_BYTES = 32, 16, 3, 100, 5, 70
 EVENT_BYTES, CAUSE_BYTES, TESTS, REASONS, NEW_REASONS = 20, 256, 100, 20, 2
+NAMED_RUNNERS = 5
 ERROR_BYTES = 3_680
 
 
@@ -86,6 +87,13 @@ def add_failure(
     if error.was_flaky and error.phase != "broken":
         return _fit(_judge_flaky(error, run, commits, tests.reasons))
     return _fit(_enter(_learn(error, tests.reasons), "broken"))
+
+
+def add_runners(error: CiError, names: Iterable[str]) -> CiError:
+    """`names`: the runners of its failed jobs in one attempt. One more is kept than an issue names."""
+    new = list(dict.fromkeys(_public(name) for name in names if name))[: NAMED_RUNNERS + 1]
+    runners = tuple(dict.fromkeys([*new, *error.runners]))[: NAMED_RUNNERS + 1]
+    return _fit(replace(error, runners=runners)) if runners else error
 
 
 def is_past(error: CiError, run: Run, jobs: Collection[str]) -> bool:
@@ -224,12 +232,14 @@ def _fit(error: CiError) -> CiError:
             each for each in error.spots.items() if each[0] in used or len(error.spots) <= NAMED_JOBS
         ]
         error = replace(error, spots=dict(spots))
-        if len(msgspec.msgpack.encode(error)) <= ERROR_BYTES or not spots:
+        if len(msgspec.msgpack.encode(error)) <= ERROR_BYTES or not (spots or error.runners):
             return error
         if len(error.occurrences) > TOO_OFTEN:
             error = replace(
                 error, occurrences=error.occurrences[1:], numbers=error.numbers[-OCCURRENCES:]
             )
+        elif error.runners:
+            error = replace(error, runners=error.runners[:-1])
         elif error.jobs:
             error = replace(error, jobs=(), more_jobs=0)
         else:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from aggregator.ci.logs.outside import BILLING, RUNNERS, Outside
 from aggregator.ci.logs.record import fingerprint_of
 from aggregator.ci.runs import COMMIT_CHARS, EDITING_EVENTS, Run
-from aggregator.ci.states.flaky import EVENT_BYTES
+from aggregator.ci.states.flaky import EVENT_BYTES, add_runners
 from aggregator.ci.states.health import mark_flaky
 from aggregator.ci.states.tracker import Examined, Found, Tracker
 from aggregator.counts.tally import clip
@@ -115,7 +115,11 @@ class OutageFilter:
                 continue
             group = _group_of(run.repository, each.outside.source)
             if _covers(errors[group], errors.get(each.group), run):
-                errors[group] = _add_failure(errors[group], run)
+                if not _has_counted(errors[group], run):
+                    runners = (
+                        job.job.runner for job, other in pairs if _has_source(other, each.outside)
+                    )
+                    errors[group] = add_runners(_add_failure(errors[group], run), runners)
                 record = _rename(each.record, run.repository, each.outside)
                 jobs.setdefault((group, failure.id), Found(each.key, group, record))
                 moved.add(each.key)
@@ -180,6 +184,10 @@ def _covers(error: CiError, own: CiError | None, run: Run) -> bool:
         return False
     # Runs are read in the order of their beginning, so a later one may have ended before the first three.
     return error.since - HOUR <= run.ended and (error.is_open or run.ended <= error.last)
+
+
+def _has_source(found: Found, outside: Outside) -> bool:
+    return found.outside is not None and found.outside.source == outside.source
 
 
 def _has_counted(error: CiError, run: Run) -> bool:

@@ -105,7 +105,10 @@ class Tracker:
             if flaky.belongs_to_event(error, run, examined.siblings):
                 own = {job: each._replace(needs_event=True) for job, each in spots.items()}
                 tests = tests._replace(starts=())
-            self.errors[group] = flaky.add_failure(error, run, failed, commits, own, tests)
+            new = flaky.add_failure(error, run, failed, commits, own, tests)
+            if new != error:  # An attempt that is read again must not displace later runners.
+                new = flaky.add_runners(new, (failure.job.runner for failure, _ in parts))
+            self.errors[group] = new
         tested = {
             run.key_of(each.job.job, run.task): spots[each.id]
             for each in examined.failures

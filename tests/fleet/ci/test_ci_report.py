@@ -1,6 +1,7 @@
 """`aggregator ci report`, with the permissions of the template and without a node."""
 
 import os
+import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -205,3 +206,30 @@ def test_failed_job_of_a_waiting_release_is_reported_and_the_next_tag_closes_it(
     assert ci.report(ci.green(branch="v1.1")) == []
     ci.report(ci.green(tag="v1.2"))
     assert [each["state"] for each in shop.issues()] == ["closed"]
+
+
+def fail_on(ci, *runners):
+    """Each runner fails one job of a matrix. GitHub hosts the runner None."""
+    jobs = [
+        {"name": f"test ({number})", "log": failing("test_total"), "self_hosted": runner}
+        for number, runner in enumerate(runners)
+    ]
+    return ci.run("failure", jobs=jobs)
+
+
+@pytest.mark.long
+def test_issue_names_the_latest_self_hosted_runners_as_text(ci, shop):
+    first = fail_on(ci, None)
+    ci.report(first)
+    assert "runner" not in shop.issue(1)["body"]
+    second = fail_on(ci, "gpu-7", None, "gpu-7")
+    ci.report(second)
+    assert "It occurred on the self-hosted runner `gpu-7`. <!--" in shop.issue(1)["body"]
+    ci.report(fail_on(ci, "gpu-8"))
+    assert "self-hosted runners `gpu-8` and `gpu-7`." in shop.issue(1)["body"]
+    ci.report(fail_on(ci, "a`\n@ada <!-- #1", "b" * 500, "c", "d", "e", "f", "g"))
+    ci.report(second)
+    (names,) = re.findall(r"self-hosted runners (.*) and others\. <!--", shop.issue(1)["body"])
+    assert re.fullmatch(r"`a[^`]*`, `b[^`]{,70}`, `c`, `d`, `e`", names)
+    assert "@ada" not in names
+    assert "<!--" not in names

@@ -49,6 +49,7 @@ def add_jobs(world: World, run: Run, planned: Sequence[dict[str, Any]], now: flo
                 plan.get("seconds", 0.0),
                 plan.get("runner", True),
                 tuple(plan.get("annotations", ())),
+                plan.get("self_hosted"),
             )
         )
 

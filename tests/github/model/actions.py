@@ -29,6 +29,7 @@ class Job:
     seconds: float = 0.0
     has_runner: bool = True
     annotations: tuple[str, ...] = ()
+    self_hosted: str | None = None  # the name of its runner
 
 
 @dataclass(eq=False)

@@ -106,9 +106,9 @@ def job(links: Links, repository: Repository, parent: Run, value: Job) -> dict[s
         "name": value.name,
         "steps": [step(place, each, value) for place, each in enumerate(steps, 1)],
         "check_run_url": f"{base}/check-runs/{value.id}",
-        "labels": ["ubuntu-latest"],
+        "labels": ["self-hosted"] if value.self_hosted else ["ubuntu-latest"],
         "runner_id": int(value.has_runner),
-        "runner_name": "stand-in" if value.has_runner else None,
+        "runner_name": (value.self_hosted or "stand-in") if value.has_runner else None,
         "runner_group_id": 1,
         "runner_group_name": "stand-in",
     }

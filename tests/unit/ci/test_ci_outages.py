@@ -5,11 +5,13 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.ci.calls import AnalyzeLog, ListAnnotations, ListJobs
+from aggregator.ci.issues.text import status_line
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Job, Run
 from aggregator.ci.states.outages import OutageFilter, end_if_over
 from aggregator.ci.states.tracker import Tracker
 from aggregator.cluster.replica import DECISION_BYTES
+from aggregator.issues.task import FilingSettings
 from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.state import Decision, SharedState
 from aggregator.state.ci import CiError
@@ -70,7 +72,15 @@ def examine(tracker, run, log):
             return end.value
         match call:
             case ListJobs():
-                answer = (Job(run.id, "build", run.conclusion, has_run=isinstance(log, str)),)
+                answer = (
+                    Job(
+                        run.id,
+                        "build",
+                        run.conclusion,
+                        has_run=isinstance(log, str),
+                        runner=f"on {run.name}",
+                    ),
+                )
             case ListAnnotations():
                 answer = log
             case AnalyzeLog():
@@ -198,3 +208,10 @@ def test_largest_outage_fits_into_a_decision(story):
     decision = Decision("ci-error", "s" * 35, error, 2**40, "p" * 60)
     assert error.outage.has_more
     assert len(msgspec.msgpack.encode(decision)) <= DECISION_BYTES
+
+
+def test_outage_names_the_runners_of_its_jobs(story):
+    story.play(0, "abc")
+    (error,) = (each for each in story.errors.values() if each.outage)
+    line = status_line(error, FilingSettings(node="", login="", marker_key=b""), START, 0)
+    assert "It occurred on the self-hosted runners `on c`, `on b` and `on a`." in line

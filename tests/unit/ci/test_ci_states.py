@@ -117,7 +117,13 @@ def test_largest_values_fit_into_a_decision():
         health.add_run, (replace(each.run, path="p" * 400, started=START) for each in attempts), None
     )
     cursor = Cursor(2**40, START, ((2**40, 50),) * UNFINISHED, (2**40,) * COUNTED_IN_CURSOR)
-    for value in (replace(after(*attempts), repository="r" * 140), summary, cursor):
+    error = replace(after(*attempts), repository="r" * 140)
+    for value in (
+        error,
+        flaky.add_runners(error, (f"{n} {'r ' * 99}" for n in range(9))),
+        summary,
+        cursor,
+    ):
         assert (
             len(msgspec.msgpack.encode(Decision("ci-workflow", "s" * 160, value, 2**40, "p" * 60)))
             <= DECISION_BYTES

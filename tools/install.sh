@@ -27,6 +27,7 @@ zsh_completion=$prefix/share/zsh/site-functions/_aggregator
 if [ "$prefix" = /usr ] && [ -e /etc/debian_version ]; then zsh_completion=/usr/share/zsh/vendor-completions/_aggregator; fi
 SERVICES="error-aggregator.service error-aggregator.socket error-aggregator-datagram.socket"
 WEB=error-aggregator-web.service
+KERNEL=error-aggregator-kernel.service
 SENTRY=error-aggregator-sentry.socket
 FAILED=error-aggregator-failed@.service
 WATCHER=error-aggregator-units.service
@@ -93,6 +94,7 @@ files() {
     put systemd/error-aggregator-datagram.socket "$units/error-aggregator-datagram.socket"
     put systemd/error-aggregator-sentry.socket "$units/$SENTRY"
     fill systemd/error-aggregator-web.service "$units/$WEB"
+    fill systemd/error-aggregator-kernel.service "$units/$KERNEL"
     fill systemd/error-aggregator-sandbox.socket "$units/error-aggregator-sandbox.socket"
     fill systemd/error-aggregator-sandbox@.service "$units/error-aggregator-sandbox@.service"
     fill systemd/error-aggregator-failed@.service "$units/$FAILED"
@@ -138,7 +140,7 @@ begin() {
     if [ -d /run/systemd/system ]; then
         systemctl daemon-reload
         restart
-        systemctl try-restart $WEB
+        systemctl try-restart $WEB $KERNEL
     fi
     echo "next: systemctl enable --now $SERVICES   ($docs/install.md)"
 }
@@ -147,7 +149,7 @@ uninstall() {
     if here; then sh tools/watcher.sh remove; fi
     if here && [ -d /run/systemd/system ]; then
         # shellcheck disable=SC2086
-        systemctl disable --quiet --now $SERVICES $WEB $SENTRY error-aggregator-sandbox.socket 2>/dev/null || true
+        systemctl disable --quiet --now $SERVICES $WEB $KERNEL $SENTRY error-aggregator-sandbox.socket 2>/dev/null || true
     fi
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
@@ -157,9 +159,9 @@ uninstall() {
     for each in "$dest"/etc/systemd/system/*.d/error-aggregator-failed.conf; do # from `aggregator units enable`
         if [ -e "$each" ]; then rm "$each" && rmdir --ignore-fail-on-non-empty "${each%/*}"; fi
     done
-    for each in $SERVICES $WEB $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
+    for each in $SERVICES $WEB $KERNEL $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
     if here && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-    if here; then rm -rf /run/error-aggregator; fi
+    if here; then rm -rf /run/error-aggregator /var/lib/error-aggregator-kernel /var/lib/private/error-aggregator-kernel; fi
     echo "left, to be removed by hand: /etc/error-aggregator (configuration), /var/lib/error-aggregator (key, fleet, counts),"
     echo "/var/spool/error-aggregator (records that wait), /etc/credstore/error-aggregator.* (tokens), the account error-aggregator"
 }

@@ -3,7 +3,7 @@
 # break, upgrade, uninstall. Every step is checked; the first that fails ends it.
 # As root, with debootstrap and systemd-nspawn (apt-get install debootstrap systemd-container).
 # SHOW_DIR (/var/tmp/error-aggregator-show) keeps the clean Debian for the next time: about 600 MB.
-# Usage: show.sh [build] [package] [source] [units]     by default all; the others use what `build` has left
+# Usage: show.sh [build] [package] [source] [units] [kernel]     by default all; the others use what `build` has left
 set -eu
 cd "$(dirname "$0")/../.."
 place=${SHOW_DIR:-/var/tmp/error-aggregator-show}
@@ -75,7 +75,7 @@ leader='' hub=''
 trap off EXIT
 
 mkdir -p "$dist"
-[ $# -gt 0 ] || set -- build package source units
+[ $# -gt 0 ] || set -- build package source units kernel
 for part; do
     reset
     case $part in
@@ -108,7 +108,14 @@ for part; do
         boot
         inside sh /src/tests/machine/units.sh after
         ;;
-    *) fail "$part: expected build, package, source or units" ;;
+    kernel)
+        boot
+        inside sh /src/tests/machine/kernel.sh before
+        off
+        boot
+        inside sh /src/tests/machine/kernel.sh after
+        ;;
+    *) fail "$part: expected build, package, source, units or kernel" ;;
     esac
     off
 done

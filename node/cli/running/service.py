@@ -3,6 +3,7 @@
 import os
 import shutil
 import sys
+from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -16,6 +17,8 @@ from node.config.load import SYSTEM_FILE
 BOOTED = Path("/run/systemd/system")  # absent while an image is built
 HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108  # from the service, by its unit
 WATCHER_STATE = Path("/var/lib/error-aggregator-units")
+# The kernel's unit has a dynamic user, so its state directory is a link to this private directory.
+KERNEL_STATE = Path("/var/lib/private/error-aggregator-kernel")
 CONF = "error-aggregator.conf"
 
 
@@ -81,6 +84,9 @@ def uninstall(cli: Cli, user: bool = False) -> Answer:
         each.unlink()
     if not user:
         shutil.rmtree(WATCHER_STATE, ignore_errors=True)
+        shutil.rmtree(KERNEL_STATE, ignore_errors=True)
+        with suppress(OSError):
+            Path("/var/lib", KERNEL_STATE.name).unlink()
     if _is_running(cli, user):
         systemctl(user, "daemon-reload")
     return Answer({"files": list(map(str, files))}, "Removed the units. Settings and data stay.")

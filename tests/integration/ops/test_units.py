@@ -91,6 +91,7 @@ def test_systemd_accepts_the_system_units_without_warnings(installed: Installed)
         "error-aggregator.socket",
         "error-aggregator-datagram.socket",
         "error-aggregator-failed@.service",
+        "error-aggregator-kernel.service",
         "error-aggregator-sentry.socket",
         "error-aggregator-units.service",
         "error-aggregator-web.service",
@@ -114,7 +115,10 @@ def test_systemd_accepts_the_user_units_without_warnings(installed: Installed, t
 
 @pytest.mark.long
 @needs_systemd
-@pytest.mark.parametrize("name", ["error-aggregator.service", "error-aggregator-sandbox@.service"])
+@pytest.mark.parametrize(
+    "name",
+    ["error-aggregator.service", "error-aggregator-sandbox@.service", "error-aggregator-kernel.service"],
+)
 def test_services_are_sandboxed(installed: Installed, name: str):
     command = [
         "systemd-analyze",

@@ -9,6 +9,7 @@ import re
 import time
 from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import lru_cache
 
 from aggregator.client.settings import read_variable
 from aggregator.output.wrappers import find_syslog_host
@@ -35,6 +36,7 @@ class ThisMachine:
     def __init__(self, name: str = "") -> None:
         names = (os.uname().nodename, read_variable("AGGREGATOR_NODE_NAME"), name)
         self._names = [each.lower() for each in names if each]
+        self._is_other_host = lru_cache(maxsize=64)(self._compare_host)
         self._boot = ""
         with suppress(OSError), open(BOOT_ID, encoding="ascii") as file:
             self._boot = file.read().strip().replace("-", "")
@@ -44,7 +46,7 @@ class ThisMachine:
 
     def is_foreign(self, line: str) -> bool:
         """`line`: as it stands in the log, with the prefix of syslog or as an entry of the journal in JSON."""
-        fields = dict[str, str](_JOURNAL_FIELD.findall(line) if line.startswith("{") else ())
+        fields: dict[str, str] = dict(_JOURNAL_FIELD.findall(line)) if line.startswith("{") else {}
         if self._boot and "_BOOT_ID" in fields:
             return self.is_other_boot(fields["_BOOT_ID"])
         host, line = find_syslog_host(line)
@@ -55,8 +57,8 @@ class ThisMachine:
         written = _read_time(line, is_syslog=bool(host))
         return written is not None and written < _find_boot_time() - ROUNDING
 
-    def _is_other_host(self, host: str) -> bool:
-        """`gpu-7` is the same host as `gpu-7.example.org`, but `gpu-7.example.com` is not."""
+    def _compare_host(self, host: str) -> bool:
+        """Whether it is another host. `gpu-7` is the same host as `gpu-7.example.org`, but `gpu-7.example.com` is not."""
         host = host.lower().removesuffix(".")
         return host not in NO_HOSTS and not any(
             f"{host}.".startswith(f"{name}.") or name.startswith(f"{host}.") for name in self._names
@@ -75,21 +77,26 @@ def _read_time(line: str, is_syslog: bool) -> float | None:
         return None
     if found["unix"]:
         return float(found["unix"])
-    if found["iso"] and not (found["zone"] or is_syslog):  # A program may log in any time zone.
-        return None
+    if found["month"]:
+        return _read_syslog_time(*found.group("year", "month", "day", "clock"))
+    if found["zone"] or is_syslog:  # Other programs may log in any time zone.
+        return _read_iso_time(found["iso"] + (found["zone"] or "").replace(" UTC", "Z"))
+    return None
+
+
+@lru_cache(maxsize=1)  # The lines of a storm have the same second.
+def _read_syslog_time(year: str | None, month: str, day: str, clock: str) -> float | None:
+    """A date without a year is the latest one that is not in the future."""
+    date = f"{_MONTHS.index(month) + 1:02}-{day:0>2}"
+    if not year:
+        tomorrow = datetime.now() + timedelta(days=1)
+        year = str(tomorrow.year - 1 if date > f"{tomorrow:%m-%d}" else tomorrow.year)
+    return _read_iso_time(f"{year}-{date} {clock}")
+
+
+@lru_cache(maxsize=1)
+def _read_iso_time(text: str) -> float | None:
     try:
-        if found["iso"]:
-            return datetime.fromisoformat(
-                found["iso"] + (found["zone"] or "").replace(" UTC", "Z")
-            ).timestamp()
-        return _complete_year(found).timestamp()
+        return datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):
         return None
-
-
-def _complete_year(found: re.Match[str]) -> datetime:
-    """A date without a year is the latest one that is not in the future. Raises `ValueError`."""
-    date = f"{_MONTHS.index(found['month']) + 1:02}-{found['day']:0>2}"
-    tomorrow = datetime.now() + timedelta(days=1)
-    year = found["year"] or tomorrow.year - (date > f"{tomorrow:%m-%d}")
-    return datetime.fromisoformat(f"{year}-{date} {found['clock']}")

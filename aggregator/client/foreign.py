@@ -36,7 +36,8 @@ class ThisMachine:
     def __init__(self, name: str = "") -> None:
         names = (os.uname().nodename, read_variable("AGGREGATOR_NODE_NAME"), name)
         self._names = [each.lower() for each in names if each]
-        self._is_other_host = lru_cache(maxsize=64)(self._compare_host)
+        # The lines of a storm begin with the same time and host, so the last verdict is kept with that beginning.
+        self._last_start, self._last_verdict = "", False
         self._boot = ""
         with suppress(OSError), open(BOOT_ID, encoding="ascii") as file:
             self._boot = file.read().strip().replace("-", "")
@@ -46,19 +47,24 @@ class ThisMachine:
 
     def is_foreign(self, line: str) -> bool:
         """`line`: as it stands in the log, with the prefix of syslog or as an entry of the journal in JSON."""
+        if self._last_start and line.startswith(self._last_start):
+            return self._last_verdict
         fields: dict[str, str] = dict(_JOURNAL_FIELD.findall(line)) if line.startswith("{") else {}
         if self._boot and "_BOOT_ID" in fields:
             return self.is_other_boot(fields["_BOOT_ID"])
-        host, line = find_syslog_host(line)
+        host, unwrapped = find_syslog_host(line)
         if not host and " kernel: " in line and (found := _KERNEL_HOST.search(line)):
             host = found[1]
-        if self._is_other_host(host or fields.get("_HOSTNAME", "")):
-            return True
-        written = _read_time(line, is_syslog=bool(host))
-        return written is not None and written < _find_boot_time() - ROUNDING
+        written = _read_time(unwrapped, is_syslog=bool(host))
+        is_old = written is not None and written < _find_boot_time() - ROUNDING
+        verdict = is_old or self._is_other_host(host or fields.get("_HOSTNAME", ""))
+        start, name, _ = line.partition(f" {host} ")
+        if host and name:
+            self._last_start, self._last_verdict = start + name, verdict
+        return verdict
 
-    def _compare_host(self, host: str) -> bool:
-        """Whether it is another host. `gpu-7` is the same host as `gpu-7.example.org`, but `gpu-7.example.com` is not."""
+    def _is_other_host(self, host: str) -> bool:
+        """`gpu-7` is the same host as `gpu-7.example.org`, but `gpu-7.example.com` is not."""
         host = host.lower().removesuffix(".")
         return host not in NO_HOSTS and not any(
             f"{host}.".startswith(f"{name}.") or name.startswith(f"{host}.") for name in self._names

@@ -239,6 +239,7 @@ class Capture:
         "is_foreign",
         "log_fields",
         "logs",
+        "machine_facts",
         "message",
         "release",
         "service",
@@ -261,6 +262,7 @@ class Capture:
         self.stack_trace: Sequence[str] = ()  # the lines that another program printed
         self.logs: Sequence[LogLine | str] = ()
         self.log_fields: Mapping[str, str] = NO_VARIABLES
+        self.machine_facts: Mapping[str, str] = NO_VARIABLES  # what could not wait for the sender thread
         self.context: Mapping[str, object] = {}
         self.severity: str | None = None
         self.fingerprint: Sequence[str] = ()

@@ -150,6 +150,7 @@ class Client:
             ]
             if place and is_raised_next(exception):
                 capture.held_since = time.monotonic()
+            _measure_disk_if_full(capture, messages)
             record_id = self.worker.put(key, capture)
         if record_id:
             if line_id := take_line(exception):
@@ -177,6 +178,7 @@ class Client:
             if not record_id:
                 capture = self._new_capture(message, type, options)
                 capture.count = count
+                _measure_disk_if_full(capture, (message,))
                 record_id = self.worker.put(key, capture)
             return record_id
         except Exception:
@@ -280,6 +282,18 @@ class Client:
             self.log.clear()
             self._begin()
             self.worker.after_fork()
+
+
+def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:
+    """Measure at once if an error is about disk space, because the program may delete its file next."""
+    text = " ".join(messages)
+    # Go and Node.js write "no space left on device" in lower case. SQLite says "database or disk is full".
+    is_about_space = "o space left" in text or "ENOSPC" in text or "disk is full" in text
+    if is_about_space and not capture.is_foreign:
+        with contextlib.suppress(Exception):  # The error matters more than the figure.
+            from aggregator.client.machine import GAUGE
+
+            capture.machine_facts = GAUGE.read_fresh_disk(time.monotonic())
 
 
 def _grouping(options: dict[str, Any]) -> tuple[object, ...]:

@@ -6,10 +6,10 @@ types are asked, and only through paths that cross no other kind of mount.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 from collections.abc import Iterator
-from typing import NamedTuple
 
 MOUNTS = "/proc/self/mountinfo"
 
@@ -23,12 +23,16 @@ _SAFE_TYPES = _DISK_TYPES | {"autofs", "devtmpfs", "erofs", "overlay", "ramfs", 
 _BOOT_DIRECTORIES = ("/boot/", "/efi/")
 
 
-class _Mount(NamedTuple):
-    device: str
-    path: str
-    type: str
-    is_read_only: bool
-    has_read_only_superblock: bool
+class _Mount:
+    """One line of the table of mounts. Raises `ValueError` if the line is incomplete."""
+
+    def __init__(self, line: str) -> None:
+        mount_part, _, superblock_part = line.partition(" - ")
+        _, _, self.device, _, path, options, *_ = mount_part.split(" ")
+        self.type, _, superblock_options, *_ = superblock_part.split(" ")
+        self.path = _unescape(path)
+        self.is_read_only = options.startswith("ro")
+        self.has_read_only_superblock = superblock_options.startswith("ro")
 
 
 def measure_fullest_disk(*, with_read_only_mounts: bool = False) -> int | None:
@@ -57,15 +61,8 @@ def _read_mounts() -> Iterator[_Mount]:
     except OSError:
         return
     for line in lines:
-        mount_part, _, superblock_part = line.partition(" - ")
-        try:
-            _, _, device, _, path, options, *_ = mount_part.split(" ")
-            file_system, _, superblock_options, *_ = superblock_part.split(" ")
-        except ValueError:
-            continue
-        yield _Mount(
-            device, _unescape(path), file_system, options[:2] == "ro", superblock_options[:2] == "ro"
-        )
+        with contextlib.suppress(ValueError):
+            yield _Mount(line)
 
 
 def _unescape(path: str) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 from aggregator.client.build import Builder
 from aggregator.client.capture import MESSAGE_CHARS, Capture
 from aggregator.client.counters import Counters
+from aggregator.client.machine import add_facts, measure_disk
 from aggregator.client.settings import Settings
 from aggregator.client.transport import Transport
 
@@ -29,7 +30,12 @@ class OnceReporter:
         transport = Transport(lambda: self.settings, Counters())
         outbox = transport.outbox
         outbox.session = self._session
-        outbox.add(Builder(self.settings).record(capture))
+        record = Builder(self.settings).record(capture)
+        add_facts(record, capture)
+        # Only the disks are the same for the failed unit and for this process, whose sandbox makes them read-only.
+        if record.pop("machine_facts", None):
+            record["machine_facts"] = measure_disk(with_read_only_mounts=True)
+        outbox.add(record)
         try:
             transport.exchange(time.monotonic())
             while transport.wait_answer(transport.due(time.monotonic())):

@@ -11,6 +11,7 @@ from aggregator import limits
 from aggregator.client.access import is_spool_read
 from aggregator.client.build import Builder
 from aggregator.client.handover import SPOOLED_AT_ONCE, Handover
+from aggregator.client.machine import add_facts
 from aggregator.client.transport import Transport
 
 TYPE_CHECKING = False
@@ -117,6 +118,7 @@ class Sender:
         dropped = min(self._counters.unreported(), limits.COUNT)
         try:
             record = self._builder.record(capture)
+            add_facts(record, capture)
             if dropped:
                 record["dropped"] = dropped
             self._outbox.add(record, capture.answer)

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from aggregator.client.cursor import Cursor
+from aggregator.client.machine import MachineGauge
 from aggregator.client.shown import ShownExceptions
 from aggregator.client.unit_choice import DROP_IN, WATCHER
 from aggregator.client.unit_runs import EXITED, FAILED, Manager
@@ -94,6 +95,20 @@ def machine(tmp_path, monkeypatch):
 def records(tmp_path):
     with FakeNode(tmp_path / "ingest.sock") as node:
         yield node.records
+
+
+@pytest.mark.long
+def test_only_a_recent_failure_gets_the_usage_of_the_disk(machine, records, monkeypatch):
+    def measure(with_read_only_mounts):
+        return 99 if with_read_only_mounts else None
+
+    monkeypatch.setattr("aggregator.client.machine.measure_fullest_disk", measure)
+    monkeypatch.setattr("aggregator.client.machine.GAUGE", MachineGauge())
+    machine.crash(1, __REALTIME_TIMESTAMP=f"{int(time.time()) - 60}000000")
+    machine.crash(2, __REALTIME_TIMESTAMP=f"{int(time.time()) + 600}000000")
+    machine.choose("service", since=0)
+    machine.watch()
+    assert [each.get("machine_facts") for each in records] == [None, {"disk": "99"}]
 
 
 @pytest.mark.long

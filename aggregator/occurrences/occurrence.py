@@ -21,6 +21,7 @@ from aggregator.occurrences.terms import (
     read_fields,
     read_logged,
     read_tags,
+    read_version_tags,
 )
 from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.text import UNREADABLE
@@ -107,7 +108,8 @@ def make_occurrence(
     body = zlib.compress(msgspec.msgpack.encode(_Body(encode(record), personal)), level=3)
     if len(body) > BODY_BYTES:
         raise BadRecord("it is too large")
-    return Occurrence(heading, tags, list_terms(name_id(id), record, personal, tags), body)
+    terms = list_terms(name_id(id), record, personal, tags)
+    return Occurrence(heading, tags | read_version_tags(record, tags), terms, body)
 
 
 def read_body(body: bytes) -> tuple[ErrorRecord, dict[str, str]]:

@@ -5,11 +5,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from hashlib import blake2b
 from itertools import chain, islice
 
+from aggregator.records.facts import read_versions, select_machine_facts
 from aggregator.records.fields import as_list, as_map, as_text
 from aggregator.records.personal import USER_HASH
 from aggregator.records.record import ErrorRecord
 
 TAGS = 20  # of an occurrence, beside its route
+VERSION_TAGS = 10  # per occurrence
 TAG_CHARS = 100  # of a name or a value
 WORDS = 40  # of an occurrence
 READ = 2_000  # characters of a message
@@ -60,6 +62,7 @@ def list_terms(
     users = filter(None, (personal.get(USER_HASH), personal.get("e-mail")))
     named_ids = ((name.rpartition(".")[2], text) for name, text in fields.items() if has_id(text))
     pairs = [*tags.items(), *named_ids][: TAGS + 1]
+    pairs += read_version_tags(record, tags).items()
     return sorted({*map(word_term, words), *map(user_term, users), *(tag_term(*each) for each in pairs)})
 
 
@@ -105,6 +108,18 @@ def read_tags(record: ErrorRecord) -> dict[str, str]:
     if route:  # if an SDK names only the view, the record has the path with its values
         tags.insert(0, (ROUTE, view if view and route not in view else route))
     return {name[:TAG_CHARS]: value[:TAG_CHARS] for name, value in tags}
+
+
+def read_version_tags(record: ErrorRecord, tags: Mapping[str, str]) -> dict[str, str]:
+    """The versions of the GPU driver and of the first packages, as tags such as `packages.torch`.
+
+    They get only the room that the program's `tags` leave, because older nodes refuse an occurrence with more tags.
+    """
+    driver = select_machine_facts(record.machine_facts).get("gpu_driver")
+    versions = {"gpu_driver": driver} if driver else {}
+    versions |= {f"packages.{name}"[:TAG_CHARS]: text for name, text in read_versions(record).items()}
+    room = min(VERSION_TAGS, TAGS + 1 - len(tags))
+    return dict(islice((pair for pair in versions.items() if pair[0] not in tags), room))
 
 
 def read_logged(record: ErrorRecord) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from aggregator.records.breadcrumbs import outline_breadcrumb, outline_library_log, outline_span_name
+from aggregator.records.facts import select_machine_facts, select_versions
 from aggregator.records.fields import Map, as_map, drop_empty
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import mask_sql_values
@@ -56,6 +57,8 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
         id=record.id,
         fingerprint=[REDACTED] * len(record.fingerprint) if is_sdk else record.fingerprint,
         context=_select_context(record.context) if is_sdk else record.context,
+        machine_facts=select_machine_facts(record.machine_facts),
+        package_versions=select_versions(record.package_versions),
     )
     return withhold_variables(public, allowed=False)
 

@@ -140,6 +140,7 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     log_fields: dict[str, str] = {}  # the fields of the log call, and the arguments of the task
     # How the machine was doing. `disk` is the usage of its fullest local disk in percent, such as "98".
     machine_facts: dict[str, str] = {}
+    package_versions: dict[str, str] = {}  # for the packages in the stack trace, and their requirements
 
     def check(self) -> Self:
         _Common.check(self)
@@ -171,10 +172,9 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
             exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
             logs=[line[: limits.LOG_LINE_CHARS] for line in self.logs],
             id=self.id[: limits.NAME_CHARS],
-            log_fields={
-                name[: limits.NAME_CHARS]: as_long_text(text, limits.NAME_CHARS)
-                for name, text in islice(self.log_fields.items(), limits.LOG_FIELDS)
-            },
+            log_fields=_cut_fields(self.log_fields, limits.LOG_FIELDS),
+            machine_facts=_cut_fields(self.machine_facts, limits.MACHINE_FACTS),
+            package_versions=_cut_fields(self.package_versions, limits.PACKAGE_VERSIONS),
             time=self.time[: limits.NAME_CHARS] if isinstance(self.time, str) else self.time,
         )
 
@@ -346,6 +346,15 @@ def _parse_time(text: str) -> float | None:
     if moment.tzinfo is None:
         moment = moment.replace(tzinfo=UTC)
     return moment.timestamp()
+
+
+def _cut_fields(fields: dict[str, str], most: int) -> dict[str, str]:
+    if not fields:
+        return fields
+    return {
+        name[: limits.NAME_CHARS]: as_long_text(text, limits.NAME_CHARS)
+        for name, text in islice(fields.items(), most)
+    }
 
 
 def _cut_messages(messages: list[str]) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.records.facts import select_machine_facts, select_versions
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.redact import (
     hide_multiline,
@@ -19,6 +20,7 @@ from aggregator.redact import (
     make_private,
     make_private_in_steps,
     redact_context_in_steps,
+    redact_value,
 )
 from aggregator.redact.sql import mask_sql, mask_sql_lines
 from aggregator.steps import Slowly
@@ -78,6 +80,8 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         fingerprint=fingerprint,
         logs=logs,
         log_fields={name: hide_queries(str(text)) for name, text in log_fields.items()},
+        machine_facts=select_machine_facts(record.machine_facts),
+        package_versions=_redact_versions(record.package_versions),
         context={**context, "sender": dict(sender)},
     )
     yield
@@ -98,6 +102,23 @@ def mask_sql_values(record: ErrorRecord) -> ErrorRecord:
         logs=mask_sql_lines(record.logs),
         context=context,
     )
+
+
+def redact_again(record: ErrorRecord) -> dict[str, Any]:
+    """A stored record as plain values for a reader. An earlier release may have redacted less."""
+    plain: dict[str, Any] = redact_value(msgspec.to_builtins(record))
+    if record.package_versions:
+        plain["package_versions"] = _redact_versions(record.package_versions)
+    return plain
+
+
+def _redact_versions(versions: dict[str, str]) -> dict[str, str]:
+    """Names and versions are redacted apart, because the version of `tiktoken` would pass for a token."""
+    return {
+        name: version
+        for name, version in select_versions(versions).items()
+        if _redact_name(name) == name and _redact_name(version) == version
+    }
 
 
 def _redact_each(texts: list[str]) -> Slowly[list[str]]:

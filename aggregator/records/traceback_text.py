@@ -5,6 +5,7 @@ The text is as hostile as the record. Redact and escape it before you show it.
 
 from typing import Any, cast
 
+from aggregator.records.facts import list_facts
 from aggregator.records.languages import PYTHON, language_of
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.trace_forms import FORMS, read_thrown
@@ -29,9 +30,9 @@ def request_and_task(record: ErrorRecord) -> dict[str, str]:
 
 
 def list_context(record: ErrorRecord) -> dict[str, Any]:
-    """The context as people read it, with the fields of the log call."""
+    """The context as people read it, with the fields of the log call and the facts about machine and packages."""
     fields = {"log_fields": record.log_fields} if record.log_fields else {}
-    return record.context | request_and_task(record) | fields
+    return record.context | request_and_task(record) | fields | list_facts(record)
 
 
 def _read(value: object, *names: str) -> list[str]:

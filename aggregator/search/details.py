@@ -16,7 +16,7 @@ ANY = "*"  # as the value of a tag
 # All errors of a process share these, so only a tag such as `python:3.12.4` finds them.
 PROCESS = frozenset(
     {"env", "python", "implementation", "platform", "arch", "runtime", "library"}
-    | {"host", "pid", "cwd", "thread", "sender", "frames_left_out", "packages"}
+    | {"host", "pid", "cwd", "thread", "sender", "frames_left_out", "packages", "machine_facts"}
 )
 # These are full of common words, so only a tag or an id finds them.
 NOISY = frozenset({"command", "arguments", "sys.argv", "variables"})
@@ -48,6 +48,8 @@ class _Details(msgspec.Struct, gc=False):
     logs: list[str] = []
     context: dict[str, Any] = {}
     log_fields: dict[str, str] = {}
+    machine_facts: dict[str, str] = {}
+    package_versions: dict[str, str] = {}
 
 
 _decoder = msgspec.msgpack.Decoder(_Details)
@@ -92,6 +94,10 @@ class Term:
         ):
             if word in text.casefold() and word in (yield from make_private_in_steps(text)).casefold():
                 return True
+        # Only values of a checked shape were stored in these two fields, so they need no further redaction.
+        facts = {"machine_facts": details.machine_facts, "packages": details.package_versions}
+        if self._tag and self._is_in_context(facts):
+            return True
         parts = [
             {name: value} for name, value in details.context.items() if self._tag or name not in PROCESS
         ]

@@ -17,6 +17,7 @@ from aggregator.counts.months import KEPT_MONTHS
 from aggregator.issues.text.advice import advise
 from aggregator.issues.text.render import short
 from aggregator.occurrences.occurrence import read_name
+from aggregator.records.facts import describe_shortages, list_facts
 from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.records.traceback_text import request_and_task
@@ -151,6 +152,8 @@ def error(node: Client, request: Request) -> View:
         "advice": advise(record).replace("`", "") if record else "",
         "logs": log_of(record, is_whole) if record else [],
         "doing": request_and_task(record) if record else {},
+        "fact_rows": list_facts(record) if record else {},
+        "shortages": describe_shortages(record) if record else "",
         "steps": [*explain(record).steps, *pattern_steps(detail.pattern)] if record else [],
         "markdown": error_markdown(msgspec.structs.replace(detail, records=shown)),
     }

@@ -176,6 +176,15 @@ def test_sample_shows_its_lines_and_folded_variables_until_it_is_erased(visit, n
     assert "de_DE" not in page.content()
 
 
+def test_sample_says_that_its_disk_was_full_and_lists_its_packages(visit, node):
+    facts, versions = {"disk": "100", "memory": "12"}, {"tiktoken": "0.7.1"}
+    report_sample(node, 47, machine_facts=facts, package_versions=versions)
+    page = visit(f"/errors/{name(47)}")
+    expect(page.locator("#sample .note")).to_have_text("The disk was 100 % full.")
+    expect(page.locator(".pairs div", has_text="tiktoken")).to_have_text("tiktoken 0.7.1")
+    expect(page.locator(".pairs div", has_text="memory")).to_have_text("memory 12 %")
+
+
 def test_long_pasted_message_finds_its_error_and_an_empty_result_says_why(visit, node):
     message = (
         "the order {} could not be shipped, because "

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Any, cast
 
 from aggregator import limits
+from aggregator.records.facts import PackageVersions
 from aggregator.redact import redact_strictly
 from aggregator.text import code_span, plural, truncate
 
@@ -33,7 +34,11 @@ def write_table(fields: Mapping[str, Any], budget: int) -> str:
 
 def _write_row(name: str, value: Any) -> str:
     values = list(_flatten(value))
-    cells = [_code(_redact(name, each), _VALUE_BYTES) for each in values[:_VALUES]]
+    if isinstance(value, PackageVersions):
+        texts = [": ".join(map(redact_strictly, pair)) for pair in islice(value.items(), _VALUES)]
+    else:
+        texts = [_redact(name, each) for each in values[:_VALUES]]
+    cells = [_code(text, _VALUE_BYTES) for text in texts]
     cells += [f"and {len(values) - _VALUES:,} more"] if values[_VALUES:] else []
     return f"| {_code(redact_strictly(name[:_READ_CHARS]), _NAME_BYTES)} | {', '.join(filter(None, cells))} |"
 

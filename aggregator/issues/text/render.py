@@ -54,6 +54,7 @@ from aggregator.issues.text.footer import link_page as link_page
 from aggregator.issues.text.gap import NO_TRACE
 from aggregator.issues.text.provenance_text import describe_changes, link_line
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release, restore_release
+from aggregator.records.facts import describe_shortages, list_facts
 from aggregator.records.languages import language_of
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
@@ -447,6 +448,8 @@ def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:
     logs = [line.rstrip("\r\n") for line in record.logs[-LOG_LINES:]]
     frames = [frame for exception in record.exceptions for frame in exception.frames]
     has_more = len(record.exceptions) + len(frames) > 2 or any(frame.variables for frame in frames)
+    if shortages := describe_shortages(record):
+        yield shortages
     if advice := advise(record):
         yield advice
     if stack_trace and has_more:
@@ -464,6 +467,7 @@ def _folded(heading: str, text: str) -> str:
 def _context(record: ErrorRecord) -> dict[str, Any]:
     context: dict[str, Any] = redact_value(record.context)
     shown = {name: value for name, value in context.items() if name not in ELSEWHERE}
+    shown |= list_facts(record, with_resources=False)
     if record.log_fields:  # `select_public` passes them only with `filing.variables`.
         shown["log_fields"] = redact_value(record.log_fields)
     variables = context.get("env")

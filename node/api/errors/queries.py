@@ -20,7 +20,7 @@ from aggregator.issues.rules.matches import find_rules
 from aggregator.issues.text.content import related_to
 from aggregator.occurrences.occurrence import read_name
 from aggregator.records.record import BadRecord, ErrorRecord, decode
-from aggregator.redact import redact_value
+from aggregator.records.sample import redact_again
 from aggregator.state import joined, kinds
 from aggregator.state.erasures import milliseconds
 from aggregator.state.lookups import pattern_of, patterns_of
@@ -177,7 +177,6 @@ class ErrorList:
         records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
         # redaction keeps the first items of a list, but the last log lines matter most
         records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
-        plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
         outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
         listing = Listing(Scope(), self._search.bins_from(None), "none" if brief else "all", {})
@@ -192,7 +191,8 @@ class ErrorList:
             joined=sorted(joined(self._state, group) - {group}),
             related=[other.group for other in related],
             mute=self._state.value(kinds.MUTE.name, group),
-            records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
+            # Redacting a crafted record takes up to a second.
+            records=[await trio.to_thread.run_sync(redact_again, each) for each in records],
             title=outage.title if outage else "",
             hours=hours,
             days=days,

@@ -20,8 +20,8 @@ from aggregator.counts.tally import Seen
 from aggregator.occurrences.findings import Findings, Question, combine, count_tags, shorten_name
 from aggregator.occurrences.occurrence import KEPT_SECONDS, SERIALS, Occurrence, make_id, make_occurrence
 from aggregator.records.record import BadRecord, ErrorRecord, decode
+from aggregator.records.sample import redact_again
 from aggregator.records.stamp import DAY_MS, read_stamp
-from aggregator.redact import redact_value
 from aggregator.state import machine_name
 from node.api.services import CommonServices
 from node.store.store import Sample, read_newest_samples, read_samples_by_prefix
@@ -94,9 +94,8 @@ def _name_samples(samples: Iterable[Sample]) -> Iterable[_Named]:
 async def _convert(services: CommonServices, named: _Named) -> Occurrence:
     """Raises `BadRecord` and `ValidationError`."""
     id, dated, sample, record = named
-    # An earlier release may have redacted less, so the record is redacted again.
-    plain = msgspec.to_builtins(replace(record, logs=record.logs[-limits.CONTEXT_ITEMS :]))
-    record = msgspec.convert(await trio.to_thread.run_sync(redact_value, plain), ErrorRecord)
+    record = replace(record, logs=record.logs[-limits.CONTEXT_ITEMS :])
+    record = msgspec.convert(await trio.to_thread.run_sync(redact_again, record), ErrorRecord)
     error = Seen(
         sample.signature, "", "", "", count=1, first=0, last=0, severity=0, service=sample.service
     )

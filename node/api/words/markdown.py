@@ -5,7 +5,7 @@ import msgspec
 from aggregator import limits
 from aggregator.issues.text.advice import advise
 from aggregator.issues.triage.orders import reason_of
-from aggregator.occurrences.terms import read_tags
+from aggregator.occurrences.terms import read_tags, read_version_tags
 from aggregator.records.public import is_from_sdk, select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import list_context, trace
@@ -66,7 +66,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
     common = common_texts(detail.occurrences)
     if not sdk_variables and (not records or any(map(is_from_sdk, records))):
         # Occurrences also count span attributes and paths as tags.
-        public_tags = {tag for each in shown for tag in read_tags(each)}
+        public_tags = {tag for each in shown for tag in read_tags(each) | read_version_tags(each, {})}
         common = [(tag, shares) for tag, shares in common if tag in public_tags]
     pattern = (
         [(name, exact_span(text)) for name, text in pattern_facts(detail.pattern)]

@@ -83,6 +83,7 @@ def detail_text(detail: Detail) -> str:
     import msgspec
 
     from aggregator.issues.text.advice import advise
+    from aggregator.records.facts import describe_shortages
     from aggregator.records.record import ErrorRecord
     from aggregator.records.traceback_text import list_context, trace
 
@@ -121,6 +122,8 @@ def detail_text(detail: Detail) -> str:
         lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
         heading = [paint(_EXAMPLE, BOLD)] if detail.occurrences.rows and not detail.opened else []
         parts.append("\n".join([*heading, *map(safe, lines)]))
+        if shortages := describe_shortages(record):
+            parts.append(textwrap.fill(shortages, LINE))
         if advice := advise(record):
             parts.append(textwrap.fill(advice, LINE, break_on_hyphens=False))
         if record.logs:

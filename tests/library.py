@@ -111,6 +111,36 @@ a Celery or RQ task. Plain values are numbers, UUIDs and short strings of one li
 dictionaries. [A search](occurrences.md) finds the ids among them. They appear on the web page and in `show`, and
 reach GitHub only with [`filing.variables`](sentry.md#what-leaves-the-fleet). `log_lines=0` sends none.
 
+## The machine and the packages
+
+An error says how its machine was doing. The library measures in the program, because the node may run later or in
+another container. It starts no process, and reuses its figures for five seconds.
+
+| fact | meaning |
+|---|---|
+| `disk` | the usage of the fullest local disk in percent, by space or by inodes |
+| `memory` | the usage of the memory in percent of its limit, without reclaimable caches |
+| `memory_limit_mib` | the limit of the control group if it has one, and otherwise the memory of the machine |
+| `load`, `cores` | the machine's load average of one minute, and its number of cores |
+| `gpu_driver` | the version of the kernel module `nvidia` or `amdgpu`, if the module states one |
+| `slurm_job` | `SLURM_JOB_ID` |
+| `rank` | the first of `RANK`, `OMPI_COMM_WORLD_RANK`, `PMI_RANK` and `SLURM_PROCID` |
+
+Disk space that is reserved for root does not count as free. The library skips network and FUSE file systems, tmpfs,
+read-only mounts, `/boot` and `/efi`, and sends no mount path.
+
+An error also carries up to 30 package versions: first for the packages in its stack trace and for a module that an
+`ImportError` or `AttributeError` names, and then for their direct requirements, without extras.
+`show` and the web page list all of these facts, and [an issue](issues.md#the-machine-and-the-packages) has some of
+them. They never change the name of an error.
+
+- For a message with "No space left", "ENOSPC" or "disk is full", the reporting thread measures the disks at once.
+  After ten such errors in five seconds, it measures only five times a second. If the program has deleted its file
+  before it reports the error, as a `with TemporaryFile()` block does, the disk is no longer full.
+- Any other error that has waited in the program for more than 15 seconds gets no measurements.
+- Versions come from the names of `.dist-info` and `.egg-info` directories, which a process lists only once. A package
+  that was upgraded after the program had loaded it may show its new version. Editable installations have no version.
+
 ## Log lines
 
 An error carries the last 100 lines that went through `logging`. Lines of loguru and structlog count only if you pass

@@ -46,6 +46,9 @@ class MachineGauge:
     """Caches the measurements. All times are monotonic seconds."""
 
     def __init__(self) -> None:
+        self.clear()
+
+    def clear(self) -> None:
         self._facts: dict[str, str] = {}
         self._facts_time = -math.inf
         self._disk: dict[str, str] = {}
@@ -69,6 +72,7 @@ class MachineGauge:
 
 
 GAUGE = MachineGauge()
+os.register_at_fork(after_in_child=GAUGE.clear)  # A forked worker may set its own rank.
 
 
 def add_facts(record: dict[str, Any], capture: Capture) -> None:
@@ -87,9 +91,9 @@ def add_facts(record: dict[str, Any], capture: Capture) -> None:
 
 def _describe_machine(capture: Capture) -> dict[str, str]:
     is_late = time.time() > capture.time + LATE_SECONDS
-    measured = {} if is_late else GAUGE.read(time.monotonic())
+    measured = _read_job() if is_late else GAUGE.read(time.monotonic())
     # A program that has been running since release 0.10.0 or earlier lacks the attribute.
-    return {**measured, **getattr(capture, "machine_facts", {}), **_read_job()}
+    return {**measured, **getattr(capture, "machine_facts", {})}
 
 
 def measure_disk(*, with_read_only_mounts: bool = False) -> dict[str, str]:
@@ -99,7 +103,7 @@ def measure_disk(*, with_read_only_mounts: bool = False) -> dict[str, str]:
 
 def _measure_machine() -> dict[str, str]:
     facts: dict[str, str] = {}
-    for measure in (measure_disk, _measure_memory, _measure_load, _read_gpu_driver):
+    for measure in (measure_disk, _measure_memory, _measure_load, _read_gpu_driver, _read_job):
         with contextlib.suppress(Exception):  # A sandbox may hide or imitate any of these files.
             facts |= measure()
     return facts
@@ -130,7 +134,6 @@ def _read_gpu_driver() -> dict[str, str]:
 
 
 def _read_job() -> dict[str, str]:
-    """The variables are not cached, because a forked worker sets its own rank."""
     facts: dict[str, str] = {}
     for fact, variables in _JOB_VARIABLES.items():
         for variable in variables:

@@ -82,7 +82,8 @@ class Builder:
             "count": capture.count,
             "handled": capture.handled,
             "ended": capture.ended,
-            "foreign": getattr(capture, "foreign", False),  # a program that runs since 0.10 lacks it
+            # A program that has been running since release 0.10.0 lacks this attribute.
+            "foreign": getattr(capture, "is_from_elsewhere", False),
             "unless_since": capture.unless_since,
             "counted": getattr(capture, "counted", False),  # a program that runs since 0.3.1 lacks it
             "want": capture.answer is not None,

@@ -232,11 +232,11 @@ class Capture:
         "counted",
         "ended",
         "fingerprint",
-        "foreign",
         "handled",
         "held_since",
         "id",
         "is_foreign",
+        "is_from_elsewhere",
         "log_fields",
         "logs",
         "machine_facts",
@@ -270,8 +270,8 @@ class Capture:
         self.release: str | None = None
         self.user: object = None  # the id of the person who met the error
         self.is_foreign = False  # from the log of another program, so this process is not described
+        self.is_from_elsewhere = False  # That log is from another machine, or from an earlier boot.
         self.handled = False
-        self.foreign = False  # from the log of another machine, or of an earlier boot
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
         self.counted = False  # likewise

@@ -150,7 +150,7 @@ class FoldingReporter:
             "message": trace.raised.message if trace else finding.message,
             "type": trace.raised.type if trace else None,
             "place": (_name_place(finding), foreign),
-            "foreign": foreign,
+            "is_from_elsewhere": foreign,
             "service": service or None,
             "severity": "high" if finding.level == "fatal" and not trace else None,
             "stack_trace": self._prepare(tuple(trace.lines))[0] if trace else (),

@@ -30,6 +30,8 @@ class FaultKind(Enum):
 # According to NVIDIA's catalogue, these Xids need a reset of the GPU or a reboot.
 _XIDS = "46|48|62|64|74|79|95|109|110|119|120|136|140|143|155|156|158"
 _DISK = r"(?:sd[a-z]|x?vd[a-z]|nvme\d|mmcblk\d|md\d|dm-\d)"
+# XFS writes the last two with capital letters only when it shuts the file system down.
+_XFS_SHUTDOWN = "(?:Filesystem has been shut down|Log I/O Error|Metadata I/O Error)"
 
 # These are the messages that `aggregator.output.kernel` makes of the kernel's lines.
 _KERNEL_WORDINGS = (
@@ -40,7 +42,7 @@ _KERNEL_WORDINGS = (
     (FaultKind.DISK, re.compile(r"nvme: (?:controller is down|Device not ready)")),
     (FaultKind.DISK, re.compile(r"RAID: disk failure(?! on (?:loop|nbd|rbd))")),
     (FaultKind.DISK, re.compile(rf"\S{{1,9}} \({_DISK}\S{{0,32}}\): Remounting filesystem read-only")),
-    (FaultKind.DISK, re.compile(rf"XFS \({_DISK}\S{{0,32}}\): Filesystem has been shut down")),
+    (FaultKind.DISK, re.compile(rf"XFS \({_DISK}\S{{0,32}}\): {_XFS_SHUTDOWN}")),
 )
 
 # A logged or printed message may begin with the type of its exception.

@@ -45,6 +45,12 @@ LOST = "Unable to determine the device handle for GPU0000:3B:00.0: Unknown Error
         ("EXT4-fs (dm-0): Remounting filesystem read-only", DISK),
         ("EXT4-fs (loop3): Remounting filesystem read-only", None),
         ("XFS (sdc1): Filesystem has been shut down due to log error (0x2).", DISK),
+        (
+            "XFS (dm-0): Log I/O Error (0x2) detected at xlog_ioend_work+0x6e. Shutting down filesystem.",
+            DISK,
+        ),
+        ("XFS (dm-0): metadata I/O error in xfs_da_read_buf at daddr 0x40 len 8 error 74", None),
+        ("BTRFS info (device sdb1): forced readonly", DISK),
         ("XFS (nbd0): Filesystem has been shut down due to log error (0x2).", None),
     ],
 )

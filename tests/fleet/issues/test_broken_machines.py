@@ -5,6 +5,7 @@ import subprocess
 import sys
 from contextlib import ExitStack
 
+import httpx
 import pytest
 
 from tests import forked
@@ -14,6 +15,7 @@ from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import eventually
 from tests.releases import unpack_release
 from tests.sender import error
+from tests.web.stage import web_process
 
 XID = "[ 8123.456789] NVRM: Xid (PCI:0000:3b:00): 79, pid=4242, GPU has fallen off the bus.\n"
 ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
@@ -101,6 +103,13 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         (held,) = [row for row in full.control.errors() if SYMPTOMS[1] in row.title]
         assert "held, because it began with the GPU fault of gpu-7" in full.run("show", held.signature)
         assert held.title in full.run("show", held.held_by[0].error)
+        with web_process(full) as site, httpx.Client(follow_redirects=True) as browser:
+            listed = browser.get(site["address"])
+            assert listed.text.count(">GPU fault on gpu-7</a>") == 4
+            assert "Faulty machines" in browser.get(listed.url.join("/machines")).text
+            assert (
+                "4 held errors" in browser.get(listed.url.join(f"/errors/{held.held_by[0].error}")).text
+            )
         verdict = json.loads(full.run("releases", "check", "2.0", "--json", check=False))
         assert (verdict["passed"], "a fault of its machine" in verdict["reason"]) == (None, True)
 

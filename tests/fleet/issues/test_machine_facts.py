@@ -38,7 +38,7 @@ aggregator.flush(60)
 @pytest.mark.long
 @needs_loop_mount
 def test_issue_says_that_the_disk_was_full_although_no_node_ran_then(shop, tmp_path):
-    node = FilingNode(tmp_path, shop, {"bundle.threshold": 1})
+    node = FilingNode(tmp_path, shop)
     (tmp_path / "crawler.py").write_text(FILLER)
     script = 'mkdir scratch; mkfs.ext4 -q disk.img 4M; mount -o loop disk.img scratch; "$0" crawler.py'
     # The mount is private, so that the programs of other tests do not see a full disk.
@@ -50,10 +50,17 @@ def test_issue_says_that_the_disk_was_full_although_no_node_ran_then(shop, tmp_p
         timeout=PATIENCE,
     )
     with node:
-        eventually(lambda: len(shop.issues()) == 2, "both issues")
-    bodies = {"No space left" in issue["title"]: issue["body"] for issue in shop.issues()}
-    assert "The disk was 100 % full." in bodies[True]
-    assert "The disk was 100 % full." not in bodies[False]
+        eventually(lambda: "The disk was 100 % full." in str(shop.issues()), "the issue of the machine")
+        (issue,) = shop.issues()
+        assert issue["title"].endswith(" has a full disk")
+        assert node.run_cli("machines", "check").returncode == 0
+        for row in node.errors():
+            if row["reason"] == "HELD":
+                node.decide("refile", row["signature"])
+        eventually(lambda: len(shop.issues()) == 3, "the issues of both errors")
+    bodies = {issue["title"].partition(":")[0]: issue["body"] for issue in shop.issues()}
+    assert "The disk was 100 % full." in bodies["OSError"]
+    assert "The disk was 100 % full." not in bodies["Error"]
 
 
 def install_client(folder):

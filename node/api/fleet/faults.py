@@ -48,28 +48,28 @@ class OwnMachine:
     """A full node and a light node give the same answers, and ask no other node."""
 
     def __init__(self, services: CommonServices) -> None:
-        self._watch, self._sentry = services.ingest.batcher.faults, services.sentry
+        self._services = services
 
     async def check(self, callers_disk: int = 0) -> MachineHealth:
         """`callers_disk` is the usage of the fullest disk that the caller sees, in percent."""
-        if self._sentry:  # An SDK gets its answer before its event is counted.
-            await self._sentry.backlog.catch_up()
-        machine = self._watch.machine
+        watch, sentry = self._services.ingest.batcher.faults, self._services.sentry
+        if sentry:  # An SDK gets its answer before its event is counted.
+            await sentry.backlog.catch_up()
         faults = [
             OwnFault(
-                error=sign_fault(machine, each.kind),
+                error=sign_fault(watch.machine, each.kind),
                 kind=each.kind.value,
                 since=rfc3339(each.since),
                 evidence=each.evidence,
             )
-            for each in await self._watch.list_faults(callers_disk)
+            for each in await watch.list_faults(callers_disk)
         ]
-        return MachineHealth(machine=machine, faults=faults)
+        return MachineHealth(machine=watch.machine, faults=faults)
 
     async def clear(self, callers_disk: int = 0) -> MachineHealth:
         """Raises `StoreError`."""
         before = await self.check(callers_disk)
-        await self._watch.clear()
+        await self._services.ingest.batcher.faults.clear()
         after = await self.check(callers_disk)
         cleared = [each for each in before.faults if each not in after.faults]
         return MachineHealth(machine=after.machine, faults=after.faults, cleared=cleared)

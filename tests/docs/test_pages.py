@@ -31,7 +31,9 @@ def checks() -> set[str]:
 
 
 def test_every_command_is_documented() -> None:
-    names, page = verbs(make_parser()), text("reference/commands.md")
+    page = text("reference/commands.md")
+    assert "`aggregator peers`" in page  # This other name of `machines` has the same subcommands.
+    names = {re.sub(r"^peers ", "machines ", name) for name in verbs(make_parser())}
     assert [name for name in names if not re.search(rf"`(aggregator )?{name}[ `]", page)] == []
 
 

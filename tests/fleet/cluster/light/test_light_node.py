@@ -22,6 +22,8 @@ HOST = socket.gethostname()
 ELSEWHERE = "this is a light node: run this on a full node, such as"
 OWN_ROUTES = {
     "status",
+    "machine",
+    "machine/clear",
     "errors",
     "search",
     "errors/{name}",

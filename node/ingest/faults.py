@@ -122,14 +122,15 @@ class FaultWatch:
         window, records = window_at(self._clock.now(), self._counts.window), list[ErrorRecord]()
         for evidence in found:
             self._activate(evidence)
-            summary = self._counts.ledger.summaries.get(sign_fault(self.machine, evidence.kind))
-            # The summary knows the reports from before a restart, but not the ones that went into the overflow.
-            if self._reported.get(evidence.kind) != window and not (
-                summary and summary.has_window(window)
-            ):
+            if not self._is_reported(evidence.kind, window):
                 self._reported[evidence.kind] = window
                 records.append(make_fault_record(self.machine, evidence))
         return records
+
+    def _is_reported(self, kind: FaultKind, window: int) -> bool:
+        """The counts know the reports from before a restart, but not a report that went into the overflow."""
+        summary = self._counts.ledger.summaries.get(sign_fault(self.machine, kind))
+        return self._reported.get(kind) == window or bool(summary and summary.has_window(window))
 
     def on_batch_refused(self) -> None:
         self._reported.clear()

@@ -30,9 +30,8 @@ from aggregator.steps import Slowly
 BEFORE = 5 * 60  # seconds
 AFTER = 30 * 60  # seconds
 MACHINES = 2
-NODES = (
-    200  # An error that more nodes have counted is not examined, although some of them may share a name.
-)
+# An error that more nodes have counted is not examined, although some of them may share a name.
+NODES = 200
 
 
 class _Verdict(Protocol):

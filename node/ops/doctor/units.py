@@ -11,10 +11,8 @@ from node.ops.doctor.case import Case, advice, ok, problem, unknown
 SECONDS = 5.0
 KERNEL = "error-aggregator-kernel.service"
 PCI_DEVICES = Path("/sys/bus/pci/devices")  # The node's unit hides the GPUs in /dev.
-GPU_VENDORS = (
-    "0x10de",
-    "0x1002",
-)  # NVIDIA and AMD; most servers have another vendor's chip for their console
+# Only NVIDIA and AMD count, because most servers have another vendor's chip for their console.
+GPU_VENDORS = ("0x10de", "0x1002")
 GPU_CLASSES = ("0x03", "0x12")  # display controllers and accelerators
 
 

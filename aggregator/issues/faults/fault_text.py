@@ -10,11 +10,14 @@ from aggregator.machines.wordings import FULL_PERCENT, FaultKind
 from aggregator.records.fields import as_map
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
+from aggregator.signature.s1 import digest
 from aggregator.text import inline
 
 LISTED = 20  # held errors
 
-_START, _END = "<!-- error-aggregator-held -->", "<!-- /error-aggregator-held -->"
+# The list of issues keeps only the hidden comments of a body, so the opening comment has a hash of the held errors.
+_START = re.compile(r"<!-- error-aggregator-held list=[0-9a-f]{16} -->")
+_END = "<!-- /error-aggregator-held -->"
 _SIGNATURE = re.compile(r"[a-z]\d-[0-9a-f]{32}")
 
 _RETURN_HARDWARE = "Run `aggregator machines clear` on it, unless you have rebooted it."
@@ -68,10 +71,14 @@ def _describe_evidence(record: ErrorRecord | None) -> str:
     return f"This message is the evidence. For its details, run `aggregator show {name[:SHORT_NAME]}`."
 
 
+def _write_start(held: Sequence[Related]) -> str:
+    return f"<!-- error-aggregator-held list={digest([each.group for each in held], 8)} -->"
+
+
 def _write_held(held: Sequence[Related]) -> str:
     """The list has no counts, so the issue is edited only when an error is held or released."""
     if not held:
-        return f"{_START}\nNo other error is held because of this fault.\n{_END}"
+        return f"{_write_start(held)}\nNo other error is held because of this fault.\n{_END}"
     lines = [
         f"- `{each.group[:SHORT_NAME]}` {inline(redact_strictly(each.title))}" for each in held[:LISTED]
     ]
@@ -79,7 +86,7 @@ def _write_held(held: Sequence[Related]) -> str:
         lines.append(f"- and {len(held) - LISTED:,} more")
     return "\n".join(
         [
-            _START,
+            _write_start(held),
             "**Held errors.** These errors began with the fault and occurred only on faulty machines, so they get "
             "no issues of their own. If one of them is a bug, run `aggregator refile` with its name.\n",
             *lines,
@@ -89,9 +96,12 @@ def _write_held(held: Sequence[Related]) -> str:
 
 
 def update_held(body: str, bundle: Bundle) -> str:
-    """Return `body` with the present list of held errors, unless a person has removed that list."""
-    before, start, rest = body.partition(_START)
-    _, end, after = rest.partition(_END)
-    if bundle.held is None or not (start and end):
+    """Return `body` with the present list of held errors. If a person has removed the list, it is not restored."""
+    start = _START.search(body)
+    if bundle.held is None or start is None or start[0] == _write_start(bundle.held):
         return body
-    return before + _write_held(bundle.held) + after
+    rest = body[start.end() :]
+    _, end, after = rest.partition(_END)
+    return body[: start.start()] + (
+        _write_held(bundle.held) + after if end else _write_start(bundle.held) + rest
+    )

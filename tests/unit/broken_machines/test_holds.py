@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.issues.text.gap import shorten_body
 from aggregator.machines.wordings import FaultKind
 from aggregator.notify.held import LOOK, HeldErrors
 from aggregator.reason import Reason
@@ -10,6 +11,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.state.outages import all_outages
 from aggregator.steps import finish
+from tests.simulation.github import Stored
 from tests.unit.broken_machines.fleet import DAY, HOUR, MINUTE, XID, BrokenFleet
 
 FAULT, BUG = "gpu-7 has a GPU fault", "RuntimeError: no devices"
@@ -17,7 +19,11 @@ EVIDENCE = f"Error: {XID}"  # It is held and released like any other symptom.
 
 
 @pytest.fixture
-def fleet():
+def fleet(monkeypatch):
+    """Like a real node, the filer keeps only a part of each listed body."""
+    monkeypatch.setattr(
+        Stored, "listed", lambda it, _: replace(it.issue, body=shorten_body(it.issue.body))
+    )
     return BrokenFleet()
 
 

@@ -12,7 +12,8 @@ than a surplus issue.
 """
 
 import math
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import pairwise
 from typing import NamedTuple, Protocol
 
 from aggregator.counts.history import DAY
@@ -20,6 +21,7 @@ from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import Knowledge, Policy, completed_at, services_of, signatures_of
 from aggregator.issues.life.endings import Progress, last_seen
 from aggregator.issues.life.returns import judge_progress
+from aggregator.issues.triage.lookups import find_log
 from aggregator.machines.faults import sign_fault
 from aggregator.machines.wordings import FaultKind
 from aggregator.reason import Reason
@@ -100,10 +102,7 @@ def find_explaining_faults(
     periods: dict[str, list[_FaultyPeriod]] = {name: [] for name in names.values()}
     for name in periods:
         for fault in _find_faults(name, known):
-            stretches = _read_stretches(fault, known)
-            for verdict, progress in (yield from _find_issues(fault, known, policy, judge)):
-                is_attended = _is_attended(verdict, progress, needs_repository=any(repositories))
-                periods[name] += _list_periods(fault, stretches, progress, is_attended)
+            periods[name] += yield from _find_periods(fault, known, policy, judge, any(repositories))
     explaining: list[list[_FaultyPeriod]] = []
     for stretch in episode:
         machines = {names[node] for node in stretch.nodes}
@@ -212,12 +211,12 @@ def _find_faults(machine: str, known: Knowledge) -> set[str]:
     return known.ledger.faults.intersection(sign_fault(machine, kind) for kind in FaultKind)
 
 
-def _find_issues(
-    fault: str, known: Knowledge, policy: Policy, judge: Judge
-) -> Slowly[list[tuple[_Verdict, Progress]]]:
-    """Return the state of a fault's issue in each repository. If an outage covers the fault, its issue counts."""
-    group = canonical(known.shared, fault)
-    found: list[tuple[_Verdict, Progress]] = []
+def _find_periods(
+    fault: str, known: Knowledge, policy: Policy, judge: Judge, needs_repository: bool
+) -> Slowly[list[_FaultyPeriod]]:
+    """Return the periods of a fault in all its repositories. If an outage covers the fault, its issue counts."""
+    group, stretches = canonical(known.shared, fault), _read_stretches(fault, known)
+    periods: list[_FaultyPeriod] = []
     for verdict in (yield from judge(group, known, policy)):
         subject, repository = group, verdict.repository
         if verdict.state == "covered":
@@ -225,22 +224,39 @@ def _find_issues(
             verdicts = yield from judge(subject, known, policy)
             verdict = next((each for each in verdicts if each.repository == repository), verdict)
         progress = yield from judge_progress(subject, repository, known, policy, policy.grace, window=1)
-        found.append((verdict, progress))
-    return found
+        closings = _list_closings({group, subject}, repository, progress, known)
+        for opened, closed in pairwise([0.0, *closings]):
+            periods += _cut_periods(fault, stretches, opened, closed)
+        if _is_attended(verdict, progress, needs_repository):
+            for period in _cut_periods(fault, stretches, max(closings, default=0.0), math.inf):
+                # An issue that was reopened too often stays closed, so a hold does not wait long for the reopening.
+                is_reopening = progress.reason is Reason.REOPENING
+                periods.append(period._replace(ended=period.began + AFTER) if is_reopening else period)
+    return periods
 
 
-def _list_periods(
-    fault: str, stretches: Sequence[_Stretch], progress: Progress, is_attended: bool
-) -> Iterator[_FaultyPeriod]:
-    """Yield the periods before the issue's closing, and the later ones if the fault `is_attended` now."""
-    closed = progress.closed_at + 1 if progress.closed_at else 0.0  # GitHub rounds down to the second.
-    for episode in _split_episodes(each for each in stretches if each.first < closed):
-        yield _FaultyPeriod(fault, episode[0].first, min(_find_end(episode), closed))
-    for episode in _split_episodes(each for each in stretches if is_attended and each.last >= closed):
-        began = max(episode[0].first, closed)
-        # An issue that was reopened too often stays closed, so a hold does not wait long for the reopening.
-        is_reopening = progress.reason is Reason.REOPENING
-        yield _FaultyPeriod(fault, began, began + AFTER if is_reopening else _find_end(episode))
+def _list_closings(
+    groups: Iterable[str], repository: str, progress: Progress, known: Knowledge
+) -> list[float]:
+    """Return the times at which the issues of these groups were closed or resolved, in order."""
+    moments = {progress.closed_at}
+    for group in groups:
+        moments.add(completed_at(group, repository, known.shared))
+        deeds = find_log(known.shared, group, repository).deeds
+        moments.update(each.at / 1000 for each in deeds if each.action in ("close", "decline", "expire"))
+    # GitHub rounds down, so a closing has happened by the end of its second.
+    return sorted({int(each) + 1.0 for each in moments if each})
+
+
+def _cut_periods(
+    fault: str, stretches: Iterable[_Stretch], opened: float, closed: float
+) -> list[_FaultyPeriod]:
+    """Return a period for each episode of a fault between two closings."""
+    inside = (each for each in stretches if each.last >= opened and each.first < closed)
+    return [
+        _FaultyPeriod(fault, max(episode[0].first, opened), min(_find_end(episode), closed))
+        for episode in _split_episodes(inside)
+    ]
 
 
 def _is_attended(verdict: _Verdict, progress: Progress, needs_repository: bool) -> bool:

@@ -173,6 +173,24 @@ def test_a_fault_that_returns_after_the_repair_reopens_its_issue_and_holds_again
     assert (fleet.titles(), fleet.issue(FAULT).number) == ([FAULT], 1)
 
 
+def test_the_symptoms_of_a_second_fault_stay_held_after_the_second_closing(fleet, symptom):
+    fleet.close(FAULT)
+    fleet.wait(2 * HOUR)
+    fleet.break_down("gpu-7")
+    later = fleet.fail("gpu-7", "launch failure")
+    fleet.close(FAULT)
+    assert (fleet.is_held(symptom), fleet.is_held(later), fleet.titles()) == (True, True, [])
+
+
+def test_a_second_fault_that_joins_an_outage_holds_its_symptoms(fleet, symptom):
+    fleet.close(FAULT)
+    fleet.wait(2 * HOUR)
+    for machine in ("gpu-1", "gpu-2", "gpu-3", "gpu-4", "gpu-5", "gpu-7"):
+        fleet.break_down(machine)
+    fleet.fail("gpu-7", "launch failure")
+    assert fleet.titles() == [EVIDENCE, "Outage: several machines have a GPU fault"]
+
+
 def test_a_fault_whose_issue_is_reopened_no_more_holds_no_lasting_error(fleet, symptom):
     fleet.desk.settings = replace(fleet.desk.settings, flap_limit=0)
     fleet.close(FAULT)

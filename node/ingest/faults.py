@@ -121,8 +121,9 @@ class FaultWatch:
         found, self._evidence = self._evidence.values(), {}
         window, records = window_at(self._clock.now(), self._counts.window), list[ErrorRecord]()
         for evidence in found:
-            self._activate(evidence)
-            if not self._is_reported(evidence.kind, window):
+            # A fault that begins again after a repair is reported at once, so that its issue reopens.
+            has_begun = self._activate(evidence)
+            if has_begun or not self._is_reported(evidence.kind, window):
                 self._reported[evidence.kind] = window
                 records.append(make_fault_record(self.machine, evidence))
         return records
@@ -135,15 +136,18 @@ class FaultWatch:
     def on_batch_refused(self) -> None:
         self._reported.clear()
 
-    def _activate(self, evidence: FaultEvidence) -> None:
-        """Evidence may arrive late, from the spool. It is outdated if a reboot or `clear` has followed it."""
+    def _activate(self, evidence: FaultEvidence) -> bool:
+        """Return whether a fault has begun. Spooled evidence is outdated if a reboot or `clear` has followed it."""
         booted = self._clock.now() - time.clock_gettime(time.CLOCK_BOOTTIME)
         ended = self._cleared if evidence.kind is FaultKind.FULL_DISK else max(self._cleared, booted)
-        if evidence.last > ended and evidence.kind not in self._active:
-            since = int(max(evidence.first, ended))
-            self._active[evidence.kind] = ActiveFault(evidence.kind, since, evidence.text)
-            self._is_saved = False
-            log.warning("this machine has a fault", kind=evidence.kind.value, reason=evidence.text)
+        if evidence.last <= ended or evidence.kind in self._active:
+            return False
+        self._begin(ActiveFault(evidence.kind, int(max(evidence.first, ended)), evidence.text))
+        return True
+
+    def _begin(self, fault: ActiveFault) -> None:
+        self._active[fault.kind], self._is_saved = fault, False
+        log.warning("this machine has a fault", kind=fault.kind.value, reason=fault.evidence)
 
     # The present faults
 

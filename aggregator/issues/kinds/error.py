@@ -21,7 +21,14 @@ from aggregator.issues.knowledge import (
     has_only_extension_errors,
     signatures_of,
 )
-from aggregator.issues.life.endings import Ending, Evidence, Progress, judge_return, last_seen
+from aggregator.issues.life.endings import (
+    Ending,
+    Evidence,
+    Progress,
+    choose_grace,
+    judge_return,
+    last_seen,
+)
 from aggregator.issues.life.recurrence import (
     is_fix,
     is_outdated,
@@ -138,6 +145,9 @@ class ErrorIssue(IssueKind):
     def judge_ending(
         self, subject: Subject, ending: Ending, grace: float, window: int
     ) -> Slowly[Progress]:
+        faults = subject.known.ledger.faults
+        is_fault = bool(faults) and not faults.isdisjoint(signatures_of(subject.group, subject.known))
+        grace = choose_grace(grace, is_fault)
         return judge_return(ending, (yield from self.find_evidence(subject, ending.at)), grace, window)
 
     def plan_from_list(self, work: WorkView, listed: Issue, closing: Closing | None) -> IssuePlan | None:

@@ -80,6 +80,11 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
     return back if last > at + ROLLOUT else Progress("resolved", Reason.OLD_RELEASE, at)
 
 
+def choose_grace(grace: float, is_fault: bool) -> float:
+    """The grace period waits for a deploy. A machine needs none, but the time of a closing is rounded."""
+    return min(grace, 1.0) if is_fault else grace
+
+
 def promises_end(ending: Ending, evidence: Evidence) -> bool:
     """Whether the error was declared fixed, as opposed to closed automatically. A new outage is never covered."""
     closing = ending.closing

@@ -13,13 +13,14 @@ first line counts the reopenings. After `flap_limit` of them a person decides. A
 from msgspec.structs import replace
 
 from aggregator.github import Issue, has_marker, read_issue_marker
-from aggregator.issues.faults.fault_text import update_held
+from aggregator.issues.faults.fault_text import is_about_fault, update_held
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.endings import (
     Ending,
     Evidence,
     Progress,
+    choose_grace,
     ending_of,
     judge_return,
     promises_end,
@@ -105,8 +106,8 @@ def is_regression(work: WorkView, closing: Closing) -> bool:
 
 
 def judge_closing(work: WorkView, closing: Closing) -> Progress:
-    grace, window = work.settings.closing_grace, work.listed.filed.window
-    return judge_return(find_ending(work, closing), evidence_of(work), grace, window)
+    grace = choose_grace(work.settings.closing_grace, is_about_fault(work.task.bundle))
+    return judge_return(find_ending(work, closing), evidence_of(work), grace, work.listed.filed.window)
 
 
 def with_labels(closing: Closing, issue: Issue) -> Closing:

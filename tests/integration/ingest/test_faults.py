@@ -130,7 +130,7 @@ async def test_clear_ends_a_fault_until_there_is_new_evidence(tmp_path):
         assert await list_kinds(node) == []
         clock.time += 1
         await report(node, ECC)
-        assert await list_kinds(node) == [FaultKind.GPU]
+        assert (await list_kinds(node), count_faults(node)) == ([FaultKind.GPU], {GPU_FAULT: 2})
 
 
 async def test_spooled_evidence_from_before_the_boot_is_reported_but_fails_no_check(tmp_path):

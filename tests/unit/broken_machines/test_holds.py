@@ -173,6 +173,15 @@ def test_a_fault_that_returns_after_the_repair_reopens_its_issue_and_holds_again
     assert (fleet.titles(), fleet.issue(FAULT).number) == ([FAULT], 1)
 
 
+def test_a_failed_repair_reopens_the_issue_without_a_grace_period(fleet, symptom):
+    fleet.desk.settings = replace(fleet.desk.settings, closing_grace=15.0 * MINUTE)
+    fleet.desk.policy = replace(fleet.desk.policy, grace=15.0 * MINUTE)
+    fleet.close(FAULT)
+    fleet.break_down("gpu-7")
+    later = fleet.fail("gpu-7", "launch failure")
+    assert (fleet.is_held(later), fleet.titles()) == (True, [FAULT])
+
+
 def test_the_symptoms_of_a_second_fault_stay_held_after_the_second_closing(fleet, symptom):
     fleet.close(FAULT)
     fleet.wait(2 * HOUR)

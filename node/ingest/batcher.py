@@ -525,7 +525,7 @@ class Batcher:
         self.counters["not_stored"] += batch.records + grown.records
         self.counters["failed_batches"] += 1
         self.is_failing = True
-        self.faults.on_batch_refused()
+        self.faults.on_batch_refused(error)
         self._forget_errors()  # they name samples that are lost
         for session in (*batch.sessions, *grown.sessions):
             self.sessions.take_back(session)

@@ -20,7 +20,7 @@ from aggregator.machines.wordings import FULL_PERCENT, FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
 from node.clock import Clock
-from node.store import Store, StoreError
+from node.store import Store, StoreError, Trouble
 from node.store.counts import CountStore
 from node.store.store import put_value, read_value
 
@@ -133,8 +133,14 @@ class FaultWatch:
         summary = self._counts.ledger.summaries.get(sign_fault(self.machine, kind))
         return self._reported.get(kind) == window or bool(summary and summary.has_window(window))
 
-    def on_batch_refused(self) -> None:
+    def on_batch_refused(self, error: StoreError) -> None:
+        """The node's own lack of space is evidence, too, although it cannot count that evidence."""
         self._reported.clear()
+        is_new = error.trouble is Trouble.FULL and FaultKind.FULL_DISK not in self._active
+        if is_new and (self._measure_disk() or 0) >= FULL_PERCENT:
+            self._begin(
+                ActiveFault(FaultKind.FULL_DISK, int(self._clock.now()), "the node cannot store errors")
+            )
 
     def _activate(self, evidence: FaultEvidence) -> bool:
         """Return whether a fault has begun. Spooled evidence is outdated if a reboot or `clear` has followed it."""

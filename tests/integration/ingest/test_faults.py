@@ -147,6 +147,15 @@ async def test_spooled_evidence_from_before_the_boot_is_reported_but_fails_no_ch
         assert (count_faults(node), await list_kinds(node)) == ({GPU_FAULT: 1}, [])
 
 
+@pytest.mark.parametrize(("disk", "kinds"), [(100, [FaultKind.FULL_DISK]), (40, [])])
+async def test_a_node_that_has_no_space_for_any_error_fails_the_check(tmp_path, machine, disk, kinds):
+    machine.disk = disk
+    async with running(tmp_path) as node:
+        node.gate.trouble = StoreError(Trouble.FULL, tmp_path)
+        await report(node, {"message": "the index is stale"})
+        assert await list_kinds(node) == kinds
+
+
 async def test_a_full_disk_lasts_until_it_has_room_even_if_the_node_cannot_write(tmp_path, machine):
     machine.disk = 100
     async with running(tmp_path) as node:

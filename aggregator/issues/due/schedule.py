@@ -124,7 +124,8 @@ class Schedule:
             groups |= find_candidate_groups(self._known, tick.policy)
         if not tick.is_partial and self._judged_by != self._rules(tick):
             groups.update(self._known.ledger.groups())
-        return newly_due(self._known, groups, tick.policy, tick.now)
+        # A hold can end without a further occurrence, so the next tick judges the held groups again.
+        return newly_due(self._known, groups, tick.policy, tick.now, on_held=self._changed.add)
 
     def on_committed(self, tick: Tick) -> None:
         """All that is newly due in this tick is committed."""
@@ -255,7 +256,11 @@ def _with_outages(shared: SharedState, groups: Iterable[str]) -> Slowly[list[str
 
 
 def newly_due(
-    known: Knowledge, groups: Iterable[str], policy: Policy, now: float
+    known: Knowledge,
+    groups: Iterable[str],
+    policy: Policy,
+    now: float,
+    on_held: Callable[[str], None] = lambda _: None,
 ) -> Slowly[list[tuple[FactKey, Fact]]]:
     """Those of these groups that are due and not yet pending, with the fact that makes them pending.
 
@@ -271,6 +276,8 @@ def newly_due(
     for group in names:
         yield
         for verdict in (yield from judge(group, known, policy)):
+            if verdict.reason is Reason.HELD:
+                on_held(group)
             if verdict.state != "due" or verdict.since is not None:
                 continue
             repository = verdict.repository

@@ -211,6 +211,13 @@ def test_a_fault_whose_issue_is_reopened_no_more_holds_no_lasting_error(fleet, s
     assert fleet.titles() == [BUG]
 
 
+def test_a_hold_that_ends_without_an_occurrence_lets_the_next_run_file_the_error(fleet, symptom):
+    fleet.titles()
+    fleet.titles()
+    fleet.desk.rule("machine", "gpu-7", "renamed")
+    assert fleet.titles() == [BUG, FAULT]
+
+
 def test_refile_overrides_the_hold(fleet, symptom):
     fleet.desk.rule("generation", symptom, 1)
     assert fleet.titles() == [BUG, FAULT]

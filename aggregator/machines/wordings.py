@@ -46,11 +46,13 @@ _KERNEL_WORDINGS = (
 )
 
 # A logged or printed message may begin with the type of its exception.
-_TYPE = r"(?:(?:[\w.]{0,40}\.)?(?:Runtime|Accelerator)Error: )?"
-_CUDA = re.compile(rf"{_TYPE}CUDA error: uncorrectable (?:ECC|NVLink) error")
-_LOST_GPU = re.compile(rf"{_TYPE}Unable to determine the device handle for GPU")
-# PyTorch raises the first two types, and log lines have the others. Any other type has relayed the text.
-_CUDA_TYPES = ("RuntimeError", "AcceleratorError", "Error", MESSAGE)
+_GPU_WORDING = re.compile(
+    r"(?:(?:[\w.]{0,40}\.)?(?:Runtime|Accelerator)Error: )?"
+    r"(?:CUDA error: uncorrectable (?:ECC|NVLink) error|Unable to determine the device handle for GPU)"
+)
+# PyTorch and NVML raise the first types, and log lines have the last two. Any other type has relayed the text.
+_GPU_TYPES = ("RuntimeError", "AcceleratorError", "NVMLError", "Error", MESSAGE)
+_WATCH_LIMIT = re.compile(r"inotify|file watchers")
 
 
 def match_wording(record: ErrorRecord) -> FaultKind | None:
@@ -70,9 +72,10 @@ def match_wording(record: ErrorRecord) -> FaultKind | None:
 
 def _reports_gpu_fault(type_name: str, message: str) -> bool:
     is_failed_command = " " in type_name  # `train.sh failed`
-    is_from_cuda = is_failed_command or bare_name(type_name) in _CUDA_TYPES
-    return bool((is_from_cuda and _CUDA.match(message)) or _LOST_GPU.match(message))
+    is_first_hand = is_failed_command or bare_name(type_name).partition("_")[0] in _GPU_TYPES
+    return is_first_hand and bool(_GPU_WORDING.match(message))
 
 
 def _reports_no_space(message: str) -> bool:
-    return "ENOSPC" in message or "no space left on device" in message.lower()
+    has_wording = "ENOSPC" in message or "no space left on device" in message.lower()
+    return has_wording and not _WATCH_LIMIT.search(message)

@@ -87,12 +87,11 @@ def run(
             else:
                 from aggregator.client.job import Job, read_outputs, report_job
 
-                failure = read_outputs(
-                    relay.tails[ERRORS].lines(), relay.tails[OUTPUT].lines(), relay.is_mixed
-                )
+                errors, output = relay.tails[ERRORS].lines(), relay.tails[OUTPUT].lines()
+                failure = read_outputs(errors, output, relay.is_mixed)
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
-                job = Job(arguments, status, seconds, count_memory_kills() > kills)
+                job = Job(arguments, status, seconds, count_memory_kills() > kills, [*errors, *output])
                 rest = leave_out_shown(failure, shown, status)
                 report_job(job, rest or failure, service, severity, own_status, is_counted=not rest)
         except Exception as error:  # the exit status matters more

@@ -7,6 +7,7 @@ certain, and is the same within a container. A line without that id is judged by
 import os
 import re
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import lru_cache
@@ -16,6 +17,7 @@ from aggregator.output.wrappers import find_syslog_host
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 ROUNDING = 2.0  # seconds; many formats leave out the fraction of a second
+PREFIX_CHARS = 300
 NO_HOSTS = ("", "-", "localhost", "localhost.localdomain")
 
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
@@ -28,6 +30,10 @@ _TIME = re.compile(
     rf"|(?P<month>{'|'.join(_MONTHS)}) {{1,2}}(?P<day>\d\d?) (?P<clock>\d\d:\d\d:\d\d)(?: (?P<year>\d{{4}})\])?"
     r"|(?P<unix>\d{10})\.\d{6} )"
 )
+# Ray adds the address only to the lines of a worker on another machine. kubectl names the pod.
+_RELAY_PREFIX = re.compile(r"\([^()]{0,200}pid=\d{1,9}, ip=|^\[pod/")
+_FAILED_TASK = re.compile(r"srun: error: ([\w.\-]{1,253}+): tasks? \d")
+_REMOTE_COMMANDS = ("kubectl", "mpiexec", "mpirun", "pdsh", "ssh")
 
 
 class ThisMachine:
@@ -47,6 +53,8 @@ class ThisMachine:
 
     def is_foreign(self, line: str) -> bool:
         """`line`: as it stands in the log, with the prefix of syslog or as an entry of the journal in JSON."""
+        if _RELAY_PREFIX.search(line, 0, PREFIX_CHARS):
+            return True
         if self._last_start and line.startswith(self._last_start):
             return self._last_verdict
         fields: dict[str, str] = dict(_JOURNAL_FIELD.findall(line)) if line.startswith("{") else {}
@@ -62,6 +70,15 @@ class ThisMachine:
         if host and name:
             self._last_start, self._last_verdict = start + name, verdict
         return verdict
+
+    def has_failed_elsewhere(self, command: str, lines: Sequence[str]) -> bool:
+        """Whether a command may only have relayed the failure that its last `lines` show."""
+        if os.path.basename(command) in _REMOTE_COMMANDS:
+            return True
+        hosts = (found[1] for found in map(_FAILED_TASK.match, lines) if found)
+        return any(map(self._is_other_host, hosts)) or any(
+            _RELAY_PREFIX.search(line, 0, PREFIX_CHARS) for line in lines
+        )
 
     def _is_other_host(self, host: str) -> bool:
         """`gpu-7` is the same host as `gpu-7.example.org`, but `gpu-7.example.com` is not."""

@@ -10,6 +10,7 @@ from aggregator.client import api
 from aggregator.client.access import DENIED
 from aggregator.client.build import describe_command
 from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, name_job, name_program
+from aggregator.client.foreign import ThisMachine
 from aggregator.client.python_names import complete_names
 from aggregator.client.reported import FinalAnswer, as_exit_status
 from aggregator.client.settings import read_variable
@@ -25,6 +26,7 @@ class Job(NamedTuple):
     status: int  # negative: the signal that ended it
     seconds: float
     ran_out_of_memory: bool
+    output: Sequence[str] = ()  # the last lines of both outputs
 
     @property
     def was_killed(self) -> bool:
@@ -87,6 +89,9 @@ def report_job(
         else (),
         answer=answer,
         ended=True,
+        is_from_elsewhere=ThisMachine(client.settings.host).has_failed_elsewhere(
+            arguments[0], job.output
+        ),
         **(as_counted(time.time()) if is_counted else {}),
     )
     if id:

@@ -128,6 +128,30 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         wait_for(lambda: full.control.bundle(dry_run=False) and not full.control.faults())
 
 
+@pytest.mark.long
+def test_the_relayed_failure_of_a_worker_accuses_no_machine(start):
+    def run(*arguments, given=""):
+        forked.run([sys.executable, "-m", "aggregator", *arguments], env=node.environment, given=given)
+
+    node = start(BY_HAND, environment=NAMED)
+    trace = [
+        "Traceback (most recent call last):",
+        '  File "/srv/train.py", line 3, in step',
+        f"RuntimeError: {ECC['message']}",
+    ]
+    for prefix in ("(Worker pid=123, ip=10.0.0.9) ", "[pod/trainer-7/main] "):
+        run("follow", "--service", "head", given="".join(f"{prefix}{line}\n" for line in trace))
+    for host, status, count in (("gpu-9", 0, 3), ("gpu-7", 1, 4)):
+        output = "\n".join([*trace, f"srun: error: {host}: task 3: Exited with exit code 1\n"])
+        run("exec", "--", "sh", "-c", "cat >&2; exit 1", given=output)
+        wait_for(
+            lambda count=count: (
+                sum(row["count"] for row in node.errors() if "ECC" in row["title"]) == count
+            )
+        )
+        assert node.run_cli("machines", "check").returncode == status
+
+
 @pytest.mark.parametrize("status", [0, 1, 3])
 def test_the_scripts_of_the_guide_drain_only_on_a_fault(tmp_path, status):
     stubs = {

@@ -86,3 +86,20 @@ def test_container_is_told_the_name_of_its_host(machine, monkeypatch):
     assert not ThisMachine("host-9").is_foreign(line)
     monkeypatch.setenv("AGGREGATOR_NODE_NAME", "host-9")
     assert not ThisMachine().is_foreign(line)
+
+
+@pytest.mark.parametrize(
+    ("command", "line", "is_elsewhere"),
+    [
+        ("./train.sh", "srun: error: gpu-9: task 3: Exited with exit code 1", True),
+        ("srun", "srun: error: gpu-9: tasks 0-3: Exited with exit code 1", True),
+        ("srun", "srun: error: gpu-7: task 0: Exited with exit code 1", False),
+        ("python", "\x1b[36m(Worker pid=123, ip=10.0.0.9)\x1b[0m RuntimeError: lost", True),
+        ("python", "(Worker pid=123) RuntimeError: lost", False),
+        ("./watch.sh", "[pod/trainer-7/main] RuntimeError: lost", True),
+        ("/usr/bin/ssh", "RuntimeError: lost", True),
+        ("torchrun", "[rank0]: RuntimeError: lost", False),
+    ],
+)
+def test_command_may_only_relay_the_failure_of_another_machine(machine, command, line, is_elsewhere):
+    assert machine.has_failed_elsewhere(command, ["starting", line]) is is_elsewhere

@@ -12,6 +12,7 @@ STATES = {
     "below-threshold": "has not occurred often enough to get an issue",
     "due": "has reached its threshold, but has no issue yet",
     "waiting": "is due, but a limit or a problem delays its issue",
+    "held": "began with a fault of its machine, so it gets no issue of its own",
     "filed": "has an open or closed issue",
     "muted": "gets no issue until the mute ends",
     "refused": "gets no issue for another reason, which `show` gives",

@@ -14,10 +14,12 @@ from aggregator.counts.release_names import find_named_service
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
+from aggregator.issues.faults.holds import may_be_held
 from aggregator.issues.first_seen import date_signature, find_first_seen
 from aggregator.issues.triage.lookups import find_assignees
 from aggregator.occurrences.findings import Findings, Question
 from aggregator.occurrences.occurrence import make_id
+from aggregator.reason import Reason
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.query import WORDS as WORDS
 from aggregator.search.query import Pair, remove_issue_filters, tidy, turn_issue_filters_into_tags
@@ -287,6 +289,9 @@ class Search:
         else:
             doubtful = self._errors.notable()
         doubtful.update((yield from self._errors.find_shared_rows()))
+        if "held" in states:
+            suspects = yield from keep(entries, lambda each: may_be_held([each.signature], self._known))
+            doubtful.update(each.group for each in suspects)
         usual, exceptions = is_wanted(self._errors.usual.state), set[str]()
         if doubtful:
             for group in {
@@ -294,7 +299,8 @@ class Search:
                 for entry in (yield from keep(entries, lambda each: each.group in doubtful))
             }:
                 verdicts = yield from self._errors.judge(group)
-                if is_wanted(verdicts[0].state) != usual:
+                is_held = "held" in states and verdicts[0].reason is Reason.HELD
+                if (is_held or is_wanted(verdicts[0].state)) != usual:
                     exceptions |= joined(self._known.shared, group)
         if not exceptions:
             return entries if usual else []

@@ -61,6 +61,7 @@ def test_one_node_files_a_fault_holds_its_symptom_and_fails_the_check(shop, star
         True,
     )
     assert node.run_cli("errors").stdout.count("held: GPU fault") == 2
+    assert [row["reason"] for row in node.cli("errors", "--state", "held")] == ["HELD", "HELD"]
     node.report(cuda_error(SYMPTOMS[1]))
     eventually(lambda: node.bundle() and SYMPTOMS[1] in shop.open_issues()[0]["body"], "the longer list")
 

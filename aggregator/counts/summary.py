@@ -14,9 +14,8 @@ from aggregator.counts.tally import Tally, Total
 
 T = TypeVar("T")
 
-FAULT_KEY = (
-    "fault"  # This `related_key` marks a machine's fault. Unlike a cause, it stays in the history.
-)
+# This `related_key` marks a machine's fault. Unlike a cause, it stays in the history.
+FAULT_KEY = "fault"
 
 TITLES = 16  # that a search covers
 NAMES = 32  # releases, environments or machines; with more, a filter reads the sums

@@ -41,13 +41,13 @@ def is_about_fault(bundle: Bundle) -> bool:
     return bundle.total.related_key == FAULT_KEY
 
 
-def list_return_steps(title: str) -> list[str]:
+def _list_return_steps(title: str) -> list[str]:
     """Return the steps that bring a machine back into service. Every fault's title ends with its kind."""
     remedies = next((steps for kind, steps in _REMEDIES.items() if title.endswith(kind.value)), ())
     return [
         "Stop sending work to the machine. error-aggregator does not drain it.",
         *remedies,
-        "Close the fault's issue. If a held error occurs after that, it is treated as a bug again.",
+        "Close this issue. If a held error occurs after that, it is treated as a bug again.",
     ]
 
 
@@ -55,20 +55,21 @@ def describe_fault(bundle: Bundle, record: ErrorRecord | None) -> list[str]:
     """Return the paragraphs about the evidence, the held errors and the remedy. Other errors have none."""
     if not is_about_fault(bundle):
         return []
-    steps = enumerate(list_return_steps(bundle.total.title), 1)
+    steps = enumerate(_list_return_steps(bundle.total.title), 1)
     return [
-        _describe_evidence(record),
+        _describe_evidence(record, is_outage=bool(bundle.members)),
         _write_held(bundle.held or ()),
-        "**To return the machine to service**\n\n"
+        f"**To return {'each' if bundle.members else 'the'} machine to service**\n\n"
         + "\n".join(f"{number}. {step}" for number, step in steps),
     ]
 
 
-def _describe_evidence(record: ErrorRecord | None) -> str:
+def _describe_evidence(record: ErrorRecord | None, is_outage: bool) -> str:
     name = str(as_map(record.context.get("machine_fault")).get("evidence")) if record else ""
     if not _SIGNATURE.fullmatch(name):
         return ""
-    return f"This message is the evidence. For its details, run `aggregator show {name[:SHORT_NAME]}`."
+    whose = " of one of the machines" if is_outage else ""
+    return f"This message is the evidence{whose}. For its details, run `aggregator show {name[:SHORT_NAME]}`."
 
 
 def _write_start(held: Sequence[Related]) -> str:

@@ -15,7 +15,7 @@ from aggregator.signature import sign
 from aggregator.signature.cause import JOB_FINGERPRINT
 from aggregator.signature.s1 import CI_FINGERPRINT, FAULT_FINGERPRINT, digest
 
-_MACHINE_BYTES = 8  # of the hash of a machine's name
+_NAME_HASH_BYTES = 8
 
 
 class FaultEvidence(NamedTuple):
@@ -37,14 +37,10 @@ def may_be_evidence(record: ErrorRecord) -> bool:
     return not record.foreign and origin not in (CI_FINGERPRINT, JOB_FINGERPRINT, FAULT_FINGERPRINT)
 
 
-def describe_fault(machine: str, kind: FaultKind) -> str:
-    return f"{machine} has a {kind.value}"
-
-
 def make_fault_record(machine: str, evidence: FaultEvidence) -> ErrorRecord:
     """The record has no release, because no release causes or fixes a fault."""
     return ErrorRecord(
-        type=describe_fault(machine, evidence.kind),
+        type=f"{machine} has a {evidence.kind.value}",
         message=evidence.text,
         severity="critical",
         service=evidence.error.service,
@@ -64,4 +60,4 @@ def sign_fault(machine: str, kind: FaultKind) -> str:
 
 def _make_fingerprint(machine: str, kind: FaultKind) -> list[str]:
     # The name is hashed, because redaction might change a host name in a stored sample.
-    return [FAULT_FINGERPRINT, kind.value, digest([machine.casefold()], _MACHINE_BYTES)]
+    return [FAULT_FINGERPRINT, kind.value, digest([machine.casefold()], _NAME_HASH_BYTES)]

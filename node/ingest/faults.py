@@ -122,7 +122,8 @@ class FaultWatch:
         window, records = window_at(self._clock.now(), self._counts.window), list[ErrorRecord]()
         for evidence in found:
             # A fault that begins again after a repair is reported at once, so that its issue reopens.
-            has_begun = self._activate(evidence)
+            # A disk may fill up and gain room many times in one window.
+            has_begun = self._activate(evidence) and evidence.kind is not FaultKind.FULL_DISK
             if has_begun or not self._is_reported(evidence.kind, window):
                 self._reported[evidence.kind] = window
                 records.append(make_fault_record(self.machine, evidence))

@@ -41,9 +41,8 @@ def identify_fault(signature: str, known: Knowledge) -> MachineFault | None:
 
 def find_held_errors(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Related] | None]:
     """Return the errors that a fault or an outage of faults holds. For any other group, return None."""
-    if not known.ledger.faults or not (
-        faults := known.ledger.faults.intersection(signatures_of(group, known))
-    ):
+    faults = known.ledger.faults and known.ledger.faults.intersection(signatures_of(group, known))
+    if not faults:
         return None
     held: list[Related] = []
     for candidate in sorted((yield from _find_candidates(faults, known))):

@@ -21,6 +21,7 @@ from aggregator import limits
 from aggregator.cluster.messages import Presence
 from aggregator.counts.facets import Facet
 from aggregator.counts.history import DAY
+from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.creating.election import LASTING, ranked
@@ -176,7 +177,9 @@ def describe(
         return (yield from describe(event, known, since=since))
     if total is None:
         return replace(event, text=f"{event.text}: {where}" if where else event.text)
-    title = truncate(one_line(redact_strictly(event.title or total.title)), TEXT_BYTES)
+    # Strict redaction would take the generated name of a faulty cloud machine for a secret.
+    redact = redact_public if total.related_key == FAULT_KEY else redact_strictly
+    title = truncate(one_line(redact(event.title or total.title)), TEXT_BYTES)
     severity = limits.SEVERITIES[total.severity]
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [harmless(name) for name in frequent[:SERVICES]]

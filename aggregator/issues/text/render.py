@@ -319,7 +319,8 @@ def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) 
     kind, message, function = _words(name_cause(bundle, record), record)
     services = bundle.total.services
     values = {
-        "type": redact_strictly(kind),
+        # Strict redaction would take the generated name of a cloud machine for a secret.
+        "type": kind if is_about_fault(bundle) else redact_strictly(kind),
         "message": short(redact_strictly(message), TITLE_CHARS if bundle.members else MESSAGE_CHARS),
         "function": function,
         "service": max(services, key=lambda name: (services[name], name), default=""),

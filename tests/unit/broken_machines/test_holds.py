@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from aggregator.issues.text.gap import shorten_body
 from aggregator.machines.wordings import FaultKind
+from aggregator.notify.events import new_error
 from aggregator.notify.held import LOOK, HeldErrors
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
@@ -275,6 +276,13 @@ def test_a_fault_without_a_route_holds_only_errors_that_have_no_route_either(fle
 def test_a_fault_that_a_threshold_keeps_from_its_issue_holds_nothing(fleet, symptom):
     fleet.desk.policy = replace(fleet.desk.policy, by_severity={"critical": 2}, is_threshold_set=True)
     assert fleet.titles() == [BUG]
+
+
+def test_the_issue_and_the_notification_name_a_machine_whose_name_was_generated(fleet):
+    machine = "gke-prod-gpu-pool-a1b2c3d4-x9z8"
+    fault, title = fleet.break_down(machine), f"{machine} has a GPU fault"
+    assert fleet.titles() == [title]
+    assert finish(new_error(fault, fleet.known, "", fleet.world.now)).title == title
 
 
 def test_two_faults_of_one_machine_get_two_issues(fleet):

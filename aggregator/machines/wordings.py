@@ -45,8 +45,16 @@ _KERNEL_WORDINGS = (
     (FaultKind.DISK, re.compile(rf"XFS \({_DISK}\S{{0,32}}\): {_XFS_SHUTDOWN}")),
 )
 
+# The message of a log line may still begin with its logger. The form `trainer: ` is not accepted, because it looks
+# like the name of another service or host.
+_LOGGERS = (
+    r"[a-z_][\w.]{0,80}:",  # Python's default format
+    r"[\w.]{1,80}:[\w<>]{1,80}:\d{1,6} - ",  # loguru
+    r"\d\d-\d\d [\d:]{8} \[?[\w./]{1,80}:\d{1,6}\] ",  # vLLM
+)
 # A logged or printed message may begin with the type of its exception.
 _GPU_WORDING = re.compile(
+    rf"(?:{'|'.join(_LOGGERS)})?"
     r"(?:(?:[\w.]{0,40}\.)?(?:Runtime|Accelerator)Error: )?"
     r"(?:CUDA error: uncorrectable (?:ECC|NVLink) error|Unable to determine the device handle for GPU)"
 )

@@ -111,3 +111,19 @@ def test_the_signature_of_a_fault_never_changes():
         "s1-059e9aef77d191ed6a2da08d7e31a6fe",
         "s1-7ec051506c93acc6e33d5a2f8ae4189d",
     ]
+
+
+@pytest.mark.parametrize(
+    ("prefix", "kind"),
+    [
+        ("ERROR:root:", GPU),
+        ("ERROR:app.trainer:RuntimeError: ", GPU),
+        ("2026-03-01 05:06:00.123 | ERROR    | __main__:<module>:12 - ", GPU),
+        ("ERROR 03-01 05:06:00 [core.py:12] RuntimeError: ", GPU),
+        ("ERROR 03-01 05:06:00 engine.py:12] ", GPU),
+        ("ERROR:root:upstream: ", None),
+        ("2026-03-01 05:06:00 ERROR gpu9.example.org: ", None),
+    ],
+)
+def test_a_wording_counts_after_a_logger_but_not_after_another_name(prefix, kind):
+    assert match_wording(ErrorRecord(message=read_log_line(prefix + ECC).message)) is kind

@@ -98,7 +98,13 @@ def _measure_usage(path: str) -> int | None:
     used_blocks = disk.f_blocks - disk.f_bfree
     if used_blocks < 0 or used_blocks + disk.f_bavail <= 0:
         return None
-    block_usage = 100 * used_blocks // (used_blocks + disk.f_bavail)
+    block_usage = _to_percent(used_blocks, used_blocks + disk.f_bavail)
     if disk.f_files <= 0:  # Btrfs and FAT have no fixed number of inodes.
         return block_usage
-    return max(block_usage, 100 * (disk.f_files - disk.f_favail) // disk.f_files)
+    return max(block_usage, _to_percent(disk.f_files - disk.f_favail, disk.f_files))
+
+
+def _to_percent(used: int, total: int) -> int:
+    """Round down, except above 99 %, because a disk that refuses writes often has a few free blocks."""
+    percent = 100 * used / total
+    return 100 if percent > 99 else int(percent)

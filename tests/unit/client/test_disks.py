@@ -47,7 +47,9 @@ def test_fullest_of_all_local_disks_counts(measure):
 def test_usage_is_measured_as_an_ordinary_account_sees_it(measure):
     for disk, expected in [
         (used(95, f_bavail=0), 100),
-        (used(0, f_bfree=1, f_bavail=1), 99),
+        (used(0, f_blocks=1000, f_bfree=1, f_bavail=1), 100),
+        (used(0, f_blocks=1000, f_bfree=10, f_bavail=10), 99),
+        (used(0, f_blocks=1000, f_bfree=21, f_bavail=21), 97),
         (used(10, f_favail=0), 100),
         (used(10, f_files=0, f_favail=0), 10),
         (used(0, f_blocks=0, f_bfree=0, f_bavail=0), None),

@@ -17,6 +17,7 @@ from enum import Enum
 from aggregator.records.record import MESSAGE, ErrorRecord, bare_name
 
 FULL_PERCENT = 98
+NODE_HAS_NO_SPACE = "the node has no space to store errors"
 
 
 class FaultKind(Enum):

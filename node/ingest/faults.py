@@ -16,7 +16,7 @@ from aggregator.client.disks import measure_fullest_disk
 from aggregator.counts.page import window_at
 from aggregator.counts.tally import Seen
 from aggregator.machines.faults import FaultEvidence, make_fault_record, sign_fault
-from aggregator.machines.wordings import FULL_PERCENT, FaultKind
+from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
 from node.clock import Clock
@@ -58,6 +58,7 @@ class FaultWatch:
         self.machine = machine
         self._store, self._counts, self._clock = store, counts, clock
         self._evidence: dict[FaultKind, FaultEvidence] = {}  # of the growing batch
+        self._committing: dict[FaultKind, FaultEvidence] = {}  # of the batch before it
         self._reported: dict[FaultKind, int] = {}  # the window of the last report
         self._active: dict[FaultKind, ActiveFault] = {}
         self._cleared = 0.0  # Unix seconds
@@ -116,11 +117,11 @@ class FaultWatch:
 
     def take_records(self) -> list[ErrorRecord]:
         """Return the faults to count in this batch, so that no node sees the evidence without its fault."""
-        if not self._evidence:
+        self._committing, self._evidence = self._evidence, {}
+        if not self._committing:
             return []
-        found, self._evidence = self._evidence.values(), {}
         window, records = window_at(self._clock.now(), self._counts.window), list[ErrorRecord]()
-        for evidence in found:
+        for evidence in self._committing.values():
             # A fault that begins again after a repair is reported at once, so that its issue reopens.
             # A disk may fill up and gain room many times in one window.
             has_begun = self._activate(evidence) and evidence.kind is not FaultKind.FULL_DISK
@@ -135,13 +136,16 @@ class FaultWatch:
         return self._reported.get(kind) == window or bool(summary and summary.has_window(window))
 
     def on_batch_refused(self, error: StoreError) -> None:
-        """The node's own lack of space is evidence, too, although it cannot count that evidence."""
+        """Keep the evidence for the next batch, because a program on a full disk cannot spool its record either."""
         self._reported.clear()
-        is_new = error.trouble is Trouble.FULL and FaultKind.FULL_DISK not in self._active
-        if is_new and (self._measure_disk() or 0) >= FULL_PERCENT:
-            self._begin(
-                ActiveFault(FaultKind.FULL_DISK, int(self._clock.now()), "the node cannot store errors")
-            )
+        self._evidence = self._committing | self._evidence
+        if error.trouble is Trouble.FULL:
+            self._on_no_space()
+
+    def _on_no_space(self) -> None:
+        """The node's own lack of space is evidence, too, although it cannot count that evidence."""
+        if FaultKind.FULL_DISK not in self._active and (self._measure_disk() or 0) >= FULL_PERCENT:
+            self._begin(ActiveFault(FaultKind.FULL_DISK, int(self._clock.now()), NODE_HAS_NO_SPACE))
 
     def _activate(self, evidence: FaultEvidence) -> bool:
         """Return whether a fault has begun. Spooled evidence is outdated if a reboot or `clear` has followed it."""

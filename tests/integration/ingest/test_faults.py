@@ -172,3 +172,14 @@ async def test_a_full_disk_lasts_until_it_has_room_even_if_the_node_cannot_write
         assert await list_kinds(node) == []
         machine.disk = 100
         assert await list_kinds(node) == []
+
+
+async def test_a_fault_that_could_not_be_stored_is_counted_when_the_disk_has_room(tmp_path, machine):
+    machine.disk = 100
+    async with running(tmp_path) as node:
+        node.gate.trouble = StoreError(Trouble.FULL, tmp_path)
+        await report(node, NO_SPACE)
+        await report(node, {"message": "the index is stale"})
+        node.gate.trouble, machine.disk = None, 40
+        await report(node, {"message": "the index is stale"})
+        assert (count_faults(node), await list_kinds(node)) == ({FULL_DISK: 1}, [])

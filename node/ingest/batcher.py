@@ -447,9 +447,8 @@ class Batcher:
         """Commit batches until cancelled. Call `drain` first."""
         while True:
             # Without this pause, each step from a socket to its answer would wait for a slice of redaction.
-            with trio.move_on_after(
-                max(PAUSE, self.load.break_left) if self.sampler.waiting else math.inf
-            ):
+            pause = max(PAUSE, self.load.break_left) if self.sampler.waiting else math.inf
+            with trio.move_on_at(min(trio.current_time() + pause, self.faults.retry_at)):
                 await self._changed.wait()
             if self._can_wait():
                 await self._gather()

@@ -3,6 +3,7 @@
 A fault is remembered in memory before anything is written, because a node on a full disk can store nothing.
 """
 
+import math
 import time
 from collections.abc import Iterable
 from contextlib import suppress
@@ -29,6 +30,7 @@ log = structlog.get_logger("ingest")
 STORED = "faults"  # key in the store
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 MEASURE_EVERY = 1.0  # seconds
+RETRY_EVERY = 30.0  # seconds
 
 
 class ActiveFault(msgspec.Struct, frozen=True):
@@ -59,6 +61,8 @@ class FaultWatch:
         self._store, self._counts, self._clock = store, counts, clock
         self._evidence: dict[FaultKind, FaultEvidence] = {}  # of the growing batch
         self._committing: dict[FaultKind, FaultEvidence] = {}  # of the batch before it
+        self._refused: dict[FaultKind, FaultEvidence] = {}  # of batches that could not be stored
+        self.retry_at = math.inf  # At this time of trio's clock, the refused evidence needs a batch.
         self._reported: dict[FaultKind, int] = {}  # the window of the last report
         self._active: dict[FaultKind, ActiveFault] = {}
         self._cleared = 0.0  # Unix seconds
@@ -118,6 +122,9 @@ class FaultWatch:
     def take_records(self) -> list[ErrorRecord]:
         """Return the faults to count in this batch, so that no node sees the evidence without its fault."""
         self._committing, self._evidence = self._evidence, {}
+        if trio.current_time() >= self.retry_at:
+            self._committing = self._refused | self._committing
+            self._refused, self.retry_at = {}, math.inf
         if not self._committing:
             return []
         window, records = window_at(self._clock.now(), self._counts.window), list[ErrorRecord]()
@@ -136,9 +143,11 @@ class FaultWatch:
         return self._reported.get(kind) == window or bool(summary and summary.has_window(window))
 
     def on_batch_refused(self, error: StoreError) -> None:
-        """Keep the evidence for the next batch, because a program on a full disk cannot spool its record either."""
+        """Keep the evidence for a retry, because a program on a full disk cannot spool its record either."""
         self._reported.clear()
-        self._evidence = self._committing | self._evidence
+        if self._committing:
+            self._refused |= self._committing
+            self.retry_at = trio.current_time() + RETRY_EVERY
         if error.trouble is Trouble.FULL:
             self._on_no_space()
 

@@ -13,6 +13,7 @@ from node.ingest import faults
 from node.ingest.delivery import Delivery, deliver, pack
 from node.store import StoreError, Trouble
 from tests.integration.kit import WINDOW, FakeClock, ingesting
+from tests.integration.network_fleet import until
 from tests.sender import new_session, numbered
 
 ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
@@ -174,12 +175,25 @@ async def test_a_full_disk_lasts_until_it_has_room_even_if_the_node_cannot_write
         assert await list_kinds(node) == []
 
 
-async def test_a_fault_that_could_not_be_stored_is_counted_when_the_disk_has_room(tmp_path, machine):
+async def test_a_fault_that_could_not_be_stored_is_counted_when_the_disk_has_room(
+    tmp_path, machine, monkeypatch
+):
+    monkeypatch.setattr(faults, "RETRY_EVERY", 0.01)
     machine.disk = 100
     async with running(tmp_path) as node:
         node.gate.trouble = StoreError(Trouble.FULL, tmp_path)
         await report(node, NO_SPACE)
-        await report(node, {"message": "the index is stale"})
+        await until(lambda: node.ingest.batcher.counters["failed_batches"] >= 3)
         node.gate.trouble, machine.disk = None, 40
-        await report(node, {"message": "the index is stale"})
+        await until(lambda: count_faults(node))
         assert (count_faults(node), await list_kinds(node)) == ({FULL_DISK: 1}, [])
+
+
+async def test_a_fault_that_could_not_be_stored_is_not_retried_at_once(tmp_path, monkeypatch):
+    monkeypatch.setattr(faults, "RETRY_EVERY", 3_600)
+    async with running(tmp_path) as node:
+        node.gate.trouble = StoreError(Trouble.READ_ONLY, tmp_path)
+        await report(node, ECC)
+        node.gate.trouble = None
+        await report(node, {"message": "the index is stale"})
+        assert (count_faults(node), await list_kinds(node)) == ({}, [FaultKind.GPU])

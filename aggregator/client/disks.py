@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterator
 
 MOUNTS = "/proc/self/mountinfo"
+_LEAST_FREE_BYTES = 1024 * 1024
 
 _DISK_TYPES = {
     "bcachefs", "btrfs", "exfat", "ext2", "ext3", "ext4", "f2fs", "hfsplus", "jfs", "nilfs2", "ntfs", "ntfs3",
@@ -52,6 +53,17 @@ def measure_fullest_disk(*, with_read_only_mounts: bool = False) -> int | None:
         if usage is not None:
             usage_by_device[mount.device] = usage
     return max(usage_by_device.values(), default=None)
+
+
+def is_out_of_space(directory: os.PathLike[str]) -> bool:
+    """Whether the disk of a directory has next to no free blocks, or no free inode."""
+    try:
+        disk = os.statvfs(directory)
+    except OSError:
+        return False
+    lacks_blocks = disk.f_blocks > 0 and disk.f_bavail * disk.f_frsize < _LEAST_FREE_BYTES
+    lacks_inodes = disk.f_files > 0 and disk.f_favail == 0
+    return lacks_blocks or lacks_inodes
 
 
 def _read_mounts() -> Iterator[_Mount]:

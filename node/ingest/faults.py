@@ -13,7 +13,7 @@ import msgspec
 import structlog
 import trio
 
-from aggregator.client.disks import measure_fullest_disk
+from aggregator.client.disks import is_out_of_space, measure_fullest_disk
 from aggregator.counts.page import window_at
 from aggregator.counts.tally import Seen
 from aggregator.machines.faults import FaultEvidence, make_fault_record, sign_fault
@@ -174,6 +174,9 @@ class FaultWatch:
     async def list_faults(self, callers_disk: int = 0) -> list[ActiveFault]:
         """`callers_disk` is the fullest disk that the caller sees, because the node's sandbox hides `/home`."""
         await self.load()
+        # A node on a full disk could not store that fault, so it must find the fault again after a restart.
+        if is_out_of_space(self._store.path.parent):
+            self._on_no_space()
         if FaultKind.FULL_DISK in self._active:
             disk = max(measure_fullest_disk(with_read_only_mounts=True) or 0, callers_disk)
             if disk < FULL_PERCENT:

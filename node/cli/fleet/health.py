@@ -1,10 +1,12 @@
 """`aggregator machines check` tells a scheduler whether this machine is broken, and `machines clear` ends a fault."""
 
+import time
 from collections.abc import Iterable
 
-from aggregator.client.disks import measure_fullest_disk
-from aggregator.machines.wordings import FULL_PERCENT, FaultKind
-from node.api.client import Refused
+from aggregator.client.disks import is_out_of_space, measure_fullest_disk
+from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
+from aggregator.text import rfc3339
+from node.api.client import Refused, Unreachable
 from node.api.schemas.faults import MachineHealth, OwnFault
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, complain
 from node.cli.tables import ago, safe, wrap
@@ -18,7 +20,7 @@ _SPACE = f"The check passes again when every disk is less than {FULL_PERCENT} % 
 def check(cli: Cli, **_listing: bool) -> Answer | int:
     """Only a fault exits with 1, because schedulers drain the machine on that."""
     try:
-        found = cli.node.check_machine(_measure_disk())
+        found = _read_health(cli)
     except (Refused, SetupError, OSError) as error:
         return complain(f"no verdict: {error}", UNREACHABLE)
     return Answer(found, _format_check, PROBLEM if found.faults else DONE)
@@ -27,6 +29,26 @@ def check(cli: Cli, **_listing: bool) -> Answer | int:
 def clear(cli: Cli, **_listing: bool) -> Answer:
     found = cli.node.clear_machine(_measure_disk())
     return Answer(found, _format_clear, PROBLEM if found.faults else DONE)
+
+
+def _read_health(cli: Cli) -> MachineHealth:
+    """A node cannot start on a full disk, so that one fault needs no answer from the node."""
+    disk = _measure_disk()
+    try:
+        return cli.node.check_machine(disk)
+    except Unreachable:
+        if disk < FULL_PERCENT or not is_out_of_space(cli.places.directory):
+            raise
+    from aggregator.machines.faults import sign_fault  # The ordinary check starts faster without it.
+
+    machine = cli.loaded.config.node.machine_name
+    fault = OwnFault(
+        error=sign_fault(machine, FaultKind.FULL_DISK),
+        kind=FaultKind.FULL_DISK.value,
+        since=rfc3339(time.time()),
+        evidence=f"{NODE_HAS_NO_SPACE}, and does not answer",
+    )
+    return MachineHealth(machine=machine, faults=[fault])
 
 
 def _measure_disk() -> int:
@@ -39,7 +61,7 @@ def _format_check(health: MachineHealth) -> str:
         return f"{safe(health.machine)} has no known fault."
     lines = [safe(f"{health.machine} has a {each.kind}: {each.evidence}") for each in health.faults]
     since = min(each.since for each in health.faults)
-    return "\n".join([*lines, f"This began {ago(since)}.", *_list_remedies(health.faults)])
+    return "\n".join([*lines, f"It was noticed {ago(since)}.", *_list_remedies(health.faults)])
 
 
 def _list_remedies(faults: Iterable[OwnFault]) -> list[str]:

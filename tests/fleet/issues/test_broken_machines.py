@@ -13,6 +13,7 @@ from tests.docs.commands import ROOT, blocks
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import eventually
+from tests.needs import needs_loop_mount
 from tests.releases import unpack_release
 from tests.sender import error
 from tests.web.stage import web_process
@@ -212,3 +213,26 @@ def test_a_node_of_4f0f8478_shares_the_fleet_and_gives_no_verdict_on_its_machine
         checked = run_machines(old, "check")
         assert (checked.returncode, "too old" in checked.stderr) == (3, True)
         assert "gpu-7" in run_machines(old).stdout
+
+
+@pytest.mark.long
+@needs_loop_mount
+def test_the_check_fails_while_a_full_disk_keeps_the_node_from_starting(tmp_path):
+    (tmp_path / "node.toml").write_text(
+        f'[node]\nname = "gpu-7"\ndirectory = "{tmp_path}/state"\n[ingest]\nsocket = "{tmp_path}/ingest.sock"\n'
+    )
+    script = """
+        check() { "$0" -m node.cli --config node.toml machines check || echo "status $?"; }
+        mkdir state; mkfs.ext4 -q disk.img 8M >&2; mount -o loop disk.img state
+        cat /dev/zero >state/filler || check
+        rm state/filler; sync -f state; check
+    """
+    # The mount is private, so that the programs of other tests do not see a full disk.
+    lines = subprocess.check_output(
+        ["unshare", "--mount", "sh", "-ec", script, sys.executable],
+        env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONPATH": str(ROOT)},
+        cwd=tmp_path,
+        text=True,
+    ).splitlines()
+    assert lines[0].startswith("gpu-7 has a full disk: the node has no space")
+    assert lines[-2:] == ["status 1", "status 3"]

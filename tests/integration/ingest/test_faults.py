@@ -13,7 +13,6 @@ from node.ingest import faults
 from node.ingest.delivery import Delivery, deliver, pack
 from node.store import StoreError, Trouble
 from tests.integration.kit import WINDOW, FakeClock, ingesting
-from tests.integration.network_fleet import until
 from tests.sender import new_session, numbered
 
 ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
@@ -183,9 +182,9 @@ async def test_a_fault_that_could_not_be_stored_is_counted_when_the_disk_has_roo
     async with running(tmp_path) as node:
         node.gate.trouble = StoreError(Trouble.FULL, tmp_path)
         await report(node, NO_SPACE)
-        await until(lambda: node.ingest.batcher.counters["failed_batches"] >= 3)
+        await node.until(lambda: node.ingest.batcher.counters["failed_batches"] >= 3)
         node.gate.trouble, machine.disk = None, 40
-        await until(lambda: count_faults(node))
+        await node.until(lambda: count_faults(node))
         assert (count_faults(node), await list_kinds(node)) == ({FULL_DISK: 1}, [])
 
 
@@ -197,3 +196,12 @@ async def test_a_fault_that_could_not_be_stored_is_not_retried_at_once(tmp_path,
         node.gate.trouble = None
         await report(node, {"message": "the index is stale"})
         assert (count_faults(node), await list_kinds(node)) == ({}, [FaultKind.GPU])
+
+
+async def test_a_node_that_starts_without_space_fails_the_check(tmp_path, machine, monkeypatch):
+    monkeypatch.setattr(faults, "is_out_of_space", lambda _: machine.disk == 100)
+    machine.disk = 100
+    async with running(tmp_path) as node:
+        assert await list_kinds(node) == [FaultKind.FULL_DISK]
+        machine.disk = 40
+        assert await list_kinds(node) == []

@@ -4,7 +4,8 @@ Its signature depends only on the machine's name and the kind of fault. So nodes
 every node can look up the faults of a machine in the counts that it has.
 """
 
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -16,6 +17,16 @@ from aggregator.signature.cause import JOB_FINGERPRINT
 from aggregator.signature.s1 import CI_FINGERPRINT, FAULT_FINGERPRINT, digest
 
 _NAME_HASH_BYTES = 8
+_LINE_CHARS = 300
+_PCI_ADDRESS = r"([\da-fA-F]{4,8}:[\da-fA-F]{2}:[\da-fA-F]{2})"
+# A title that has one of these texts omits or masks its device. The expression finds it in the original line.
+_DEVICES = {
+    "NVRM: ": rf"NVRM: .{{0,20}}?(?:PCI:|GPU (?:at )?){_PCI_ADDRESS}",
+    "amdgpu: ": rf"amdgpu {_PCI_ADDRESS}",
+    "handle for GPU": rf"handle for GPU(?:\d\d?:)? ?{_PCI_ADDRESS}",
+    "nvme: ": r"nvme (nvme\d{1,3}): (?:controller|Device)",
+    "dm-<n>": r"\b(dm-\d{1,4})\b",
+}
 
 
 class FaultEvidence(NamedTuple):
@@ -24,11 +35,24 @@ class FaultEvidence(NamedTuple):
     first: float  # Unix seconds
     last: float
     machine_facts: Mapping[str, str]
+    device: str = ""
 
     @property
     def text(self) -> str:
-        """The error's title, without the type that every log line gets."""
-        return self.error.title.removeprefix("Error: ")
+        """The error's title, without the type that every log line gets, and the device."""
+        title = self.error.title.removeprefix("Error: ")
+        return f"{title} (device {self.device})" if self.device else title
+
+
+def find_device(title: str, lines: Sequence[str]) -> str:
+    """Return the GPU or disk that a title leaves out. `lines` are the record's log lines, and then its message."""
+    pattern = next((pattern for text, pattern in _DEVICES.items() if text in title), None)
+    if pattern is None:
+        return ""
+    for line in reversed(lines):  # Earlier lines may be about another device.
+        if found := re.search(pattern, line[:_LINE_CHARS]):
+            return found[1]
+    return ""
 
 
 def may_be_evidence(record: ErrorRecord) -> bool:

@@ -13,10 +13,11 @@ import msgspec
 import structlog
 import trio
 
+from aggregator import limits
 from aggregator.client.disks import is_out_of_space, measure_fullest_disk
 from aggregator.counts.page import window_at
 from aggregator.counts.tally import Seen
-from aggregator.machines.faults import FaultEvidence, make_fault_record, sign_fault
+from aggregator.machines.faults import FaultEvidence, find_device, make_fault_record, sign_fault
 from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
@@ -45,12 +46,14 @@ class _Stored(msgspec.Struct):
     faults: list[ActiveFault] = []
 
 
-class _Measured(msgspec.Struct, gc=False):
+class _Details(msgspec.Struct, gc=False):
     machine_facts: dict[str, str] = {}
+    message: str = ""
+    logs: list[str] = []
 
 
 # The first decoder reads MessagePack, and the second reads JSON.
-_decode_facts = (msgspec.msgpack.Decoder(_Measured).decode, msgspec.json.Decoder(_Measured).decode)
+_decode_details = (msgspec.msgpack.Decoder(_Details).decode, msgspec.json.Decoder(_Details).decode)
 
 
 class FaultWatch:
@@ -102,16 +105,18 @@ class FaultWatch:
                     first=min(known.first, at), last=max(known.last, at)
                 )
             return
-        facts: dict[str, str] = {}
+        details = _Details()
         with suppress(*UNREADABLE):
-            facts = _decode_facts[json](frame).machine_facts
+            details = _decode_details[json](frame)
+        facts = details.machine_facts
         if kind is FaultKind.FULL_DISK:
             disk = _read_percent(facts.get("disk", ""))
             disk = self._measure_disk() if disk is None else disk
             if disk is None or disk < FULL_PERCENT:
                 return
             facts["disk"] = str(disk)
-        self._evidence[kind] = FaultEvidence(kind, error, at, at, facts)
+        device = find_device(error.title, [*details.logs[-limits.LOG_LINES :], details.message])
+        self._evidence[kind] = FaultEvidence(kind, error, at, at, facts, device)
 
     def _measure_disk(self) -> int | None:
         if (elapsed := self._clock.elapsed()) >= self._next_measurement:

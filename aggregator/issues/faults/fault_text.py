@@ -69,7 +69,8 @@ def _describe_evidence(record: ErrorRecord | None, is_outage: bool) -> str:
     if not _SIGNATURE.fullmatch(name):
         return ""
     whose = " of one of the machines" if is_outage else ""
-    return f"This message is the evidence{whose}. For its details, run `aggregator show {name[:SHORT_NAME]}`."
+    command = f"`aggregator show {name[:SHORT_NAME]}`"
+    return f"This message is the evidence{whose}. {command} describes it for the whole fleet."
 
 
 def _write_start(held: Sequence[Related]) -> str:

@@ -96,7 +96,8 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         issues = {each["title"]: each for each in shop.open_issues()}
         assert sorted(issues) == [f"RuntimeError: {BUG}", FAULT]
         assert all(
-            each in issues[FAULT]["body"].replace("\\", "") for each in (*SYMPTOMS, "fallen off the bus")
+            each in issues[FAULT]["body"].replace("\\", "")
+            for each in (*SYMPTOMS, "fallen off the bus (device 0000:3b:00)")
         )
 
         assert [run_machines(each, "check").returncode for each in (full, light)] == [0, 1]

@@ -2,10 +2,11 @@
 
 import pytest
 
-from aggregator.machines.faults import may_be_evidence, sign_fault
+from aggregator.machines.faults import find_device, may_be_evidence, sign_fault
 from aggregator.machines.wordings import FaultKind, match_wording
 from aggregator.output.log_line import read_log_line
 from aggregator.records.record import ErrorRecord, ExceptionInfo
+from aggregator.signature import sign
 
 GPU, DISK, FULL = FaultKind
 ECC = "CUDA error: uncorrectable ECC error encountered"
@@ -127,3 +128,22 @@ def test_the_signature_of_a_fault_never_changes():
 )
 def test_a_wording_counts_after_a_logger_but_not_after_another_name(prefix, kind):
     assert match_wording(ErrorRecord(message=read_log_line(prefix + ECC).message)) is kind
+
+
+@pytest.mark.parametrize(
+    ("line", "device"),
+    [
+        ("kernel: NVRM: Xid (PCI:0000:d8:00): 79, GPU has fallen off the bus.", "0000:d8:00"),
+        ("kernel: NVRM: GPU 0000:17:00.0: RmInitAdapter failed! (0x22:0x56:667)", "0000:17:00"),
+        ("kernel: amdgpu 0000:0b:00.0: amdgpu: 2 uncorrectable hardware errors detected", "0000:0b:00"),
+        ("kernel: nvme nvme2: controller is down; will reset", "nvme2"),
+        ("kernel: EXT4-fs (dm-3): Remounting filesystem read-only", "dm-3"),
+        ("kernel: I/O error, dev sda, sector 12", ""),
+        (f"ERROR {LOST}", "0000:3B:00"),
+        (f"ERROR {ECC}", ""),
+    ],
+)
+def test_the_device_that_a_title_omits_is_read_from_its_line(line, device):
+    message = read_log_line(line).message
+    lines = ["kernel: NVRM: Xid (PCI:0000:01:00): 13, Graphics Exception", line, message]
+    assert find_device(sign(ErrorRecord(message=message)).title, lines) == device

@@ -476,7 +476,9 @@ class Batcher:
     def _take_fault(self, record: ErrorRecord) -> None:
         frame = memoryview(encode(record.cut()))
         sent, user = decode(frame), os.getuid()
-        self._known.find(sent, frame, False, user)  # After this, `take` needs no further slice of time.
+        # After this lookup, `take` needs no further slice of time.
+        error = self._known.find(sent, frame, False, user)
+        error.reservoir.due = 0  # Every report becomes a sample, because it may have new evidence.
         self.take(sent, frame, False, {"uid": user}, Slice())
 
     async def _commit_batch(self) -> None:

@@ -73,6 +73,10 @@ def _describe_evidence(record: ErrorRecord | None, is_outage: bool) -> str:
     return f"This message is the evidence{whose}. {command} describes it for the whole fleet."
 
 
+def describe_new_evidence(record: ErrorRecord) -> str:
+    return f"The new evidence is: {inline(redact_strictly(record.message))}"
+
+
 def _write_start(held: Sequence[Related]) -> str:
     return f"<!-- error-aggregator-held list={digest([each.group for each in held], 8)} -->"
 

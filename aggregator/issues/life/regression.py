@@ -1,4 +1,7 @@
-"""Adds the failing line and its last changes to the comment on an error that has returned after a fix."""
+"""Adds the failing line and its last changes to the comment on an error that has returned after a fix.
+
+The comment on the fault of a machine gets the new evidence instead.
+"""
 
 from collections.abc import Sequence
 
@@ -8,6 +11,7 @@ from aggregator.counts.release_names import counted_release
 from aggregator.counts.tally import Total
 from aggregator.github import ReadSample, Steps, ask
 from aggregator.issues.code.lookup import find_provenance
+from aggregator.issues.faults.fault_text import describe_new_evidence, is_about_fault
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.recurrence import is_regression, spans_of
@@ -22,6 +26,11 @@ _SAMPLES = 3  # The node tries this many of the samples that the counts name.
 
 def explain_return(work: WorkView, plan: IssuePlan, closing: Closing) -> Steps[IssuePlan]:
     """The plan of a reopening, with these facts in its comment. Only a release that should have the fix counts."""
+    if plan.remark and is_about_fault(work.task.bundle):
+        evidence = yield from _describe_evidence_after(closing, work)
+        return plan._replace(
+            remark=plan.remark._replace(text=f"{plan.remark.text}\n\n{evidence}".rstrip())
+        )
     if plan.remark is None or not is_regression(work, closing):
         return plan
     task, spans = work.task, spans_of(work, closing.at)
@@ -52,16 +61,29 @@ def _read_sample(
         for span in spans
         if is_after(span.counts.last, closing.at) and not releases.isdisjoint(span.releases)
     ]
-    later.sort(key=lambda span: -span.counts.last)
-    names = [name for span in later for name in reversed(span.counts.samples)]
-    # Without any id, the node looks for its newest sample.
-    newest = replace(total, samples=(), preferred=())
-    named = [replace(newest, samples=(name,), sources=frozenset()) for name in dict.fromkeys(names)]
-    for each in [newest, *named[:_SAMPLES]]:
-        sample = yield from ask(ReadSample(each))
+    for request in _list_requests(total, later):
+        sample = yield from ask(request)
         if sample and counted_release(sample.release) in releases:
             return sample
     return None
+
+
+def _describe_evidence_after(closing: Closing, work: WorkView) -> Steps[str]:
+    for request in _list_requests(work.task.bundle.total, spans_of(work, closing.at)):
+        sample = yield from ask(request)
+        if sample and sample.seconds(0.0) > closing.at:
+            return describe_new_evidence(sample)
+    return ""
+
+
+def _list_requests(total: Total, spans: Sequence[Span]) -> list[ReadSample]:
+    """Return the requests for the newest samples of these spans."""
+    latest_first = sorted(spans, key=lambda span: -span.counts.last)
+    names = [name for span in latest_first for name in reversed(span.counts.samples)]
+    # Without any id, the node looks for its newest sample.
+    newest = replace(total, samples=(), preferred=())
+    named = [replace(newest, samples=(name,), sources=frozenset()) for name in dict.fromkeys(names)]
+    return [ReadSample(each) for each in [newest, *named[:_SAMPLES]]]
 
 
 def _find_last_before(spans: Sequence[Span], closing: Closing, new: set[str]) -> str:

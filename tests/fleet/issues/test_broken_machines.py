@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import time
 from contextlib import ExitStack
 
 import httpx
@@ -237,3 +238,19 @@ def test_the_check_fails_while_a_full_disk_keeps_the_node_from_starting(tmp_path
     ).splitlines()
     assert lines[0].startswith("gpu-7 has a full disk: the node has no space")
     assert lines[-2:] == ["status 1", "status 3"]
+
+
+@pytest.mark.long
+def test_the_comment_that_reopens_a_fault_has_the_new_evidence(shop, start):
+    node = start(BY_HAND, environment=NAMED)
+    node.report(cuda_error(ECC["message"]))
+    node.bundle()
+    (issue,) = shop.open_issues()
+    node.run_cli("machines", "clear")
+    shop.act("close", issue["number"])
+    closed = time.time()
+    wait_for(lambda: time.time() > closed + 2)  # GitHub rounds the time of a closing to seconds.
+    node.report({"message": "NVRM: Xid of type '79': GPU has fallen off the bus", "logs": [XID]})
+    eventually(lambda: node.bundle() and shop.open_issues(), "the reopening")
+    comments = str(shop.issues()[0]["comment_list"]).replace("\\", "")
+    assert "fallen off the bus (device 0000:3b:00)" in comments.partition("The new evidence is: ")[2]

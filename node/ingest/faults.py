@@ -190,6 +190,14 @@ class FaultWatch:
         await self.save()
         return list(self._active.values())
 
+    def describe_faults(self) -> list[str]:
+        """Return a sentence for each fault. A full disk is included only while the node itself can see it."""
+        return [
+            f"this machine has a {each.kind.value}: {each.evidence}"
+            for each in self._active.values()
+            if each.kind is not FaultKind.FULL_DISK or (self._measure_disk() or 0) >= FULL_PERCENT
+        ]
+
     async def clear(self) -> None:
         """End the GPU and disk faults. Raises `StoreError`, and then they stay."""
         await self.load()

@@ -48,6 +48,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         },
         storage=str(store.trouble or ""),
         warnings=[
+            *(f"{each.found}. To fix it: {each.mend}" for each in find_own_faults(services)),
             *([f"{COPIED}. {remedy}"] if remedy else []),
             *([kept.trouble] if (kept := services.occurrences) and kept.trouble else []),
             *([sentry.trouble] if sentry and sentry.trouble else []),
@@ -72,6 +73,12 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         auto_create_issues=False,
         issue_labels=[],
     )
+
+
+def find_own_faults(services: CommonServices) -> list[Finding]:
+    remedy = "repair the machine, and then run `aggregator machines clear`"
+    faults = services.ingest.batcher.faults.describe_faults()
+    return [Finding("fault", "", "problem", text, remedy) for text in faults]
 
 
 def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:

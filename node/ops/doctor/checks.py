@@ -23,6 +23,7 @@ COMMON_CHECKS: Checks = {
     "program": machine.check_programs,
     "sentry": sockets.check_sentry,
     "units": units.check_units,
+    "fault": machine.check_faults,
     "kernel": units.check_kernel,
 }
 

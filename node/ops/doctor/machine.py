@@ -179,6 +179,10 @@ def check_key(case: Case) -> list[Finding]:
     return [unknown("key", COPIED, remedy)] if remedy else []
 
 
+def check_faults(case: Case) -> list[Finding]:
+    return list(case.node.faults) if case.node else []
+
+
 def check_programs(case: Case) -> list[Finding]:
     """The programs whose errors were lost."""
     if case.node is None:

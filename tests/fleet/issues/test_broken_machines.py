@@ -62,6 +62,7 @@ def test_one_node_files_a_fault_holds_its_symptom_and_fails_the_check(shop, star
         1,
         True,
     )
+    assert "! this machine has a GPU fault" in node.run_cli("status").stdout
     assert node.run_cli("errors").stdout.count("held: GPU fault") == 2
     assert [row["reason"] for row in node.cli("errors", "--state", "held")] == ["HELD", "HELD"]
     node.report(cuda_error(SYMPTOMS[1]))
@@ -126,8 +127,11 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         light.kill()
         light.start()
         assert run_machines(light, "check").returncode == 1
+        for command in ("status", "doctor"):
+            assert "this machine has a GPU fault: NVRM" in light.run(command, check=False)
         assert run_machines(light, "clear").stdout.startswith("Cleared the GPU fault of gpu-7.")
         assert run_machines(light, "check").returncode == 0
+        assert "GPU fault" not in light.run("status")
         shop.act("close", issues[FAULT]["number"])
         wait_for(lambda: full.control.bundle(dry_run=False) and not full.control.faults())
 

@@ -274,7 +274,8 @@ def state_text(row: ErrorRow) -> str:
     if _is_quiet(row):
         return "quiet"
     if row.held_by:
-        return f"held: {row.held_by[0].kind}"
+        kinds = {each.kind for each in row.held_by}
+        return f"held: {kinds.pop() if len(kinds) == 1 else plural(len(row.held_by), 'fault')}"
     if row.reason == Reason.BELOW_THRESHOLD.name:
         return f"{(row.counted or row.merged_count or row.count) - row.excluded} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
@@ -299,7 +300,8 @@ def why_state(row: ErrorRow) -> str:
             f"the {each.kind} of {each.machine} ({f'#{each.issue}' if each.issue else each.error[:NAME]})"
             for each in row.held_by
         )
-        return f"held, because it began with {faults}; for an issue of its own: aggregator refile"
+        refile = f"aggregator refile {row.signature[:NAME]}"
+        return f"held, because it began with {faults}; for an issue of its own: {refile}"
     return "reaches its threshold if it occurs again" if _is_quiet(row) else why(row.reason)
 
 

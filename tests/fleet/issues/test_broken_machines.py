@@ -67,6 +67,8 @@ def test_one_node_files_a_fault_holds_its_symptom_and_fails_the_check(shop, star
     assert [row["reason"] for row in node.cli("errors", "--state", "held")] == ["HELD", "HELD"]
     node.report(cuda_error(SYMPTOMS[1]))
     eventually(lambda: node.bundle() and SYMPTOMS[1] in shop.open_issues()[0]["body"], "the longer list")
+    node.report({"message": "I/O error, dev sda"})
+    assert node.run_cli("errors").stdout.count("held: 2 faults") == 4
 
 
 @pytest.mark.long
@@ -109,6 +111,7 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         assert f"#{issues[FAULT]['number']}" in run_machines(full).stdout.partition("FAULTY MACHINE")[2]
         (held,) = [row for row in full.control.errors() if SYMPTOMS[1] in row.title]
         assert "held, because it began with the GPU fault of gpu-7" in full.run("show", held.signature)
+        assert f"aggregator refile {held.signature[:11]}" in full.run("explain", held.signature)
         assert held.title in full.run("show", held.held_by[0].error)
         with web_process(full) as site, httpx.Client(follow_redirects=True) as browser:
             listed = browser.get(site["address"])

@@ -21,7 +21,8 @@ def read_sections(name):
 def test_every_command_has_a_heading_and_every_option_has_a_description():
     sections = read_sections("commands.md")
     common = sections["aggregator"] = sections["Common options"]
-    sections["aggregator peers"] = sections["aggregator machines"]
+    for subcommand in ("", " check", " clear"):
+        sections[f"aggregator peers{subcommand}"] = sections[f"aggregator machines{subcommand}"]
     follow = subprocess.check_output([sys.executable, "-m", "aggregator", "follow", "-h"], text=True)
     entries = {f"command aggregator follow {each}" for each in re.findall(r"(?m)^  (-[\w-]+)", follow)}
     entries |= {each for each in list_surface() if each.startswith("command ")}

@@ -17,6 +17,7 @@ from enum import Enum
 from aggregator.records.record import MESSAGE, ErrorRecord, bare_name
 
 FULL_PERCENT = 98
+FAULT_REMEDY = "repair the machine; `aggregator machines check` says what ends the fault"
 NODE_HAS_NO_SPACE = "the node has no space to store errors"
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from aggregator import __version__
 from aggregator.counts.history import DAY
+from aggregator.machines.wordings import FAULT_REMEDY
 from aggregator.state import machine_name
 from aggregator.text import plural, rfc3339
 from node.api.schemas.status import Filing, Finding, Status, TokenStatus
@@ -30,6 +31,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
     }
     remedy = remedy_for_copy(store.path.parent)
     unfinished = services.eraser and services.eraser.trouble
+    faults = services.ingest.batcher.faults.describe_faults()
     return Status(
         node=peer,
         machines={peer: machine_name(services.known.shared, peer)},
@@ -48,7 +50,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         },
         storage=str(store.trouble or ""),
         warnings=[
-            *(f"{each.found}. To fix it: {each.mend}" for each in find_own_faults(services)),
+            *(f"{each}. To fix it: {FAULT_REMEDY}" for each in faults),
             *([f"{COPIED}. {remedy}"] if remedy else []),
             *([kept.trouble] if (kept := services.occurrences) and kept.trouble else []),
             *([sentry.trouble] if sentry and sentry.trouble else []),
@@ -73,12 +75,6 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         auto_create_issues=False,
         issue_labels=[],
     )
-
-
-def find_own_faults(services: CommonServices) -> list[Finding]:
-    remedy = "repair the machine, and then run `aggregator machines clear`"
-    faults = services.ingest.batcher.faults.describe_faults()
-    return [Finding("fault", "", "problem", text, remedy) for text in faults]
 
 
 def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:

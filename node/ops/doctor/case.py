@@ -49,7 +49,7 @@ class NodeFacts:
     storage: StoreError | None = None  # why it cannot write its database
     services: Sequence[str] = ()  # that reported errors
     losses: Sequence[Finding] = ()  # programs that lost errors
-    faults: Sequence[Finding] = ()  # of this machine
+    faults: Sequence[str] = ()  # Each sentence describes a fault of this machine.
     neighbours: Sequence[str] = ()  # peer ids of the members that it is connected with
     sentry: str = ""  # why Sentry SDKs cannot connect
     network: str = ""  # why other machines may not reach it

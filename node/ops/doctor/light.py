@@ -8,7 +8,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.cluster.light.trouble import JOIN_AGAIN, NO_ADDRESS, SWITCHED_OFF, explain_silence
-from node.api.fleet.own_status import find_losses, find_own_faults
+from node.api.fleet.own_status import find_losses
 from node.api.light_state import find_troubles
 from node.api.schemas.status import Finding
 from node.api.services import LightServices
@@ -37,7 +37,7 @@ async def examine_light_node(services: LightServices, paths: Places) -> list[Fin
         await services.sender.call_now()
     facts = NodeFacts(
         storage=store.trouble,
-        faults=find_own_faults(services),
+        faults=services.ingest.batcher.faults.describe_faults(),
         losses=find_losses(services.ingest.losses, clock.now()),
         sentry=services.sentry.trouble,
         fleet=[problem(CHECK, *each) for each in find_troubles(services)],

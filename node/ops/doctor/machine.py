@@ -9,6 +9,7 @@ from collections import Counter
 from itertools import islice
 from pathlib import Path
 
+from aggregator.machines.wordings import FAULT_REMEDY
 from aggregator.upgrade.names import serve_old_names
 from node.api.schemas.status import Finding
 from node.identity import COPIED, remedy_for_copy
@@ -180,7 +181,7 @@ def check_key(case: Case) -> list[Finding]:
 
 
 def check_faults(case: Case) -> list[Finding]:
-    return list(case.node.faults) if case.node else []
+    return [problem("fault", each, FAULT_REMEDY) for each in case.node.faults] if case.node else []
 
 
 def check_programs(case: Case) -> list[Finding]:

@@ -3,7 +3,6 @@
 import dataclasses
 
 from node.api.fleet.health import find_alarms, find_fleet_problems, find_join_problems
-from node.api.fleet.own_status import find_own_faults
 from node.api.fleet.settings import find_setting_problems
 from node.api.queries import find_losses
 from node.api.schemas.status import Finding
@@ -22,7 +21,7 @@ async def examine_node(
     facts = doctor.NodeFacts(
         storage=services.context.store.trouble,
         services=service_names,
-        faults=find_own_faults(services),
+        faults=services.ingest.batcher.faults.describe_faults(),
         losses=find_losses(services.ingest.losses, services.context.clock.now()),
         sentry=services.sentry.trouble if services.sentry else "",
     )

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from node.cluster.light.sender import LightSender
     from node.cluster.service import Cluster
     from node.cluster.unattended import Joiner
+    from node.ingest.faults import FaultWatch
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
     from node.notify import Notifier
@@ -51,6 +52,7 @@ class Services:
     occurrences: "OccurrenceStore | None" = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
     troubles: "TroubleWatch | None" = None
+    faults: "FaultWatch | None" = None
 
     @cached_property
     def filers(self) -> "Filers":
@@ -81,6 +83,7 @@ class LightServices:
     occurrences: "OccurrenceStore | None" = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
     started: float = field(default_factory=time.time)  # Unix seconds
+    faults: "FaultWatch | None" = None
 
     @property
     def patterns(self) -> "Naming | None":

@@ -157,6 +157,7 @@ async def build(
         schedules,
         eraser=eraser,
         occurrences=keeper.store,
+        faults=ingest.batcher.faults,
         salts=[issue_key, fleet.id] if fleet else [issue_key],
         troubles=TroubleWatch(context, state, cluster, github, notifier),
     )

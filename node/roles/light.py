@@ -75,6 +75,7 @@ async def run_role(
         keeper.store,
         [salt],
         clock.now(),
+        faults=ingest.batcher.faults,
     )
     state = LightState(services)
 

@@ -31,7 +31,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
     }
     remedy = remedy_for_copy(store.path.parent)
     unfinished = services.eraser and services.eraser.trouble
-    faults = services.ingest.batcher.faults.describe_faults()
+    faults = services.faults.describe_faults() if services.faults else []
     return Status(
         node=peer,
         machines={peer: machine_name(services.known.shared, peer)},

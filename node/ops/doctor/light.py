@@ -37,7 +37,7 @@ async def examine_light_node(services: LightServices, paths: Places) -> list[Fin
         await services.sender.call_now()
     facts = NodeFacts(
         storage=store.trouble,
-        faults=services.ingest.batcher.faults.describe_faults(),
+        faults=services.faults.describe_faults() if services.faults else [],
         losses=find_losses(services.ingest.losses, clock.now()),
         sentry=services.sentry.trouble,
         fleet=[problem(CHECK, *each) for each in find_troubles(services)],

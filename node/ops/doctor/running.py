@@ -21,7 +21,7 @@ async def examine_node(
     facts = doctor.NodeFacts(
         storage=services.context.store.trouble,
         services=service_names,
-        faults=services.ingest.batcher.faults.describe_faults(),
+        faults=services.faults.describe_faults() if services.faults else [],
         losses=find_losses(services.ingest.losses, services.context.clock.now()),
         sentry=services.sentry.trouble if services.sentry else "",
     )

@@ -40,6 +40,7 @@ def report(
     count: int = 1,
     context: list[str] | None = None,
 ) -> Answer:
+    fields = parse_context(context or [])
     record: dict[str, Any] = {
         **(
             read_input() if message == "-" else {"message": redact_text(message)[: limits.MESSAGE_CHARS]}
@@ -47,7 +48,7 @@ def report(
         "handled": True,
         "count": count,
         "time": time.time(),
-        "context": {"host": cli.loaded.config.node.machine_name} | parse_context(context or []),
+        "context": {"host": cli.loaded.config.node.machine_name} | fields,
     }
     given = {
         "type": kind,

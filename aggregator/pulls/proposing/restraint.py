@@ -31,7 +31,7 @@ OUTSIDE = {
     "resource_exhausted": "memory, disk or another resource is exhausted",
 }
 
-MACHINE_FAULT = "its message points to a broken or full machine rather than to the code"
+MACHINE_FAULT = "its message points to a broken or full machine, so the cause is outside the code"
 
 OPEN = frozenset({"draft", "ready", "failed"})
 

@@ -292,15 +292,24 @@ async def test_error_without_a_fix_gets_a_label_and_no_comment(node: Repairing) 
 
 
 @pytest.mark.long
-async def test_copilot_gets_neither_what_a_fixer_repairs_nor_an_outage(node: Repairing) -> None:
+@pytest.mark.parametrize(
+    ("message", "with_fixer"),
+    [
+        ("[Errno 12] Cannot allocate memory", "draft"),
+        ("[Errno 28] No space left on device", "refused"),  # The wording of a fault gets no fix.
+    ],
+)
+async def test_copilot_gets_neither_what_a_fixer_repairs_nor_an_outage(
+    node: Repairing, message: str, with_fixer: str
+) -> None:
     node.allow(PLACE, copilot=PLACE)
     node.fix = None
-    node.sample = ErrorRecord(type="OSError", message="[Errno 28] No space left on device")
+    node.sample = ErrorRecord(type="OSError", message=message)
     await node.work(1)
     assert "outside the code" in node.comments(1)[0]
     node.fix = FIX
     await node.work(2)
-    assert (node.states(1, 2), node.hub.assigned) == (["refused", "draft"], set())
+    assert (node.states(1, 2), node.hub.assigned) == (["refused", with_fixer], set())
 
 
 async def test_copilot_gets_one_issue_at_a_time(node: Repairing) -> None:

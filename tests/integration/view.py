@@ -33,6 +33,7 @@ from node.context import Context
 from node.github.access import GitHubAccess
 from node.github.token import GitHubToken, TokenKind
 from node.ingest.batcher import Losses
+from node.ingest.faults import FaultWatch
 from node.notify import Notifier
 from node.store import Operation, StoreError
 from node.store.state import StateStore
@@ -124,6 +125,7 @@ class FakeView:
         self.github = github = CountingAccess(live, self.clock)
         github.token = GitHubToken("GITHUB_TOKEN", TokenKind.CLASSIC, Secret("x"))
         self.issues = IssueService(context, self.known, state, OtherNodes(), github, b"k" * 32)
+        faults = FaultWatch("alice", context.store, cast("Any", None), self.clock)
         self.services = Services(
             context=context,
             known=self.known,
@@ -132,7 +134,12 @@ class FakeView:
             cluster=None,
             ingest=cast(
                 "Any",
-                SimpleNamespace(statistics=lambda: self.counters, losses=self.losses.found, ended_at={}),
+                SimpleNamespace(
+                    statistics=lambda: self.counters,
+                    losses=self.losses.found,
+                    ended_at={},
+                    batcher=SimpleNamespace(faults=faults),
+                ),
             ),
             notifier=Notifier(context, self.known, 900, None),
             loop=LoopDelay(),

@@ -311,7 +311,7 @@ async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
         return {"message": redact_slowly()}
 
     monkeypatch.setattr("aggregator.issues.text.render.body", redact_slowly)
-    monkeypatch.setattr("node.api.errors.queries.redact_value", redact_record)
+    monkeypatch.setattr("node.api.errors.queries.redact_again", redact_record)
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         assert (await ask(client.preview, name(2))).body == "text"
         assert (await ask(client.show, name(2))).records == [{"message": "text"}]

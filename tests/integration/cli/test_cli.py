@@ -154,7 +154,7 @@ async def test_errors_as_json_have_a_stable_schema(tmp_path: Path):
         == ERROR_KEYS
         | {"root", "kept_by", "machine_count", "pattern", "at_least"}
         | {"excluded", "resolved", "regression", "assignees", "repository"}
-        | {"occurrences", "kept_matching", "kept"}
+        | {"occurrences", "kept_matching", "kept", "held_by"}
         for row in rows
     )
     assert rows[0]["first_seen"].endswith("Z")

@@ -67,9 +67,13 @@ def test_line_of_another_host_keeps_its_mark_in_the_spool(tmp_path):
         command = [sys.executable, "-m", "aggregator", "follow"]
         subprocess.run(command, input=log, text=True, env=machine.environment, check=True)
         machine.found()
-        wait_for(lambda: len(machine.control.errors()) == 2)
+        wait_for(lambda: len(machine.control.errors()) == 3)
         marks = {
-            "nvme" in row.title: '"foreign": true' in machine.run("show", "--json", row.signature)
+            row.title: '"foreign": true' in machine.run("show", "--json", row.signature)
             for row in machine.control.errors()
         }
-        assert marks == {True: True, False: False}
+        assert marks == {
+            "Error: nvme: Device not ready": True,
+            "Error: I/O error, dev sda": False,
+            "gpu-7 has a disk fault": False,
+        }

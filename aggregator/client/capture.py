@@ -270,7 +270,7 @@ class Capture:
         self.release: str | None = None
         self.user: object = None  # the id of the person who met the error
         self.is_foreign = False  # from the log of another program, so this process is not described
-        self.is_from_elsewhere = False  # That log is from another machine, or from an earlier boot.
+        self.is_from_elsewhere = False  # The error occurred on another machine or before this boot.
         self.handled = False
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`

@@ -62,10 +62,12 @@ class FaultWatch:
     def __init__(self, machine: str, store: Store, counts: CountStore, clock: Clock) -> None:
         self.machine = machine
         self._store, self._counts, self._clock = store, counts, clock
-        self._evidence: dict[FaultKind, FaultEvidence] = {}  # of the growing batch
-        self._committing: dict[FaultKind, FaultEvidence] = {}  # of the batch before it
-        self._refused: dict[FaultKind, FaultEvidence] = {}  # of batches that could not be stored
-        self.retry_at = math.inf  # At this time of trio's clock, the refused evidence needs a batch.
+        # Evidence is collected for the next batch, and is then committed with that batch.
+        # If the commit fails, the evidence waits in `_refused` until trio's clock reaches `retry_at`.
+        self._evidence: dict[FaultKind, FaultEvidence] = {}
+        self._committing: dict[FaultKind, FaultEvidence] = {}
+        self._refused: dict[FaultKind, FaultEvidence] = {}
+        self.retry_at = math.inf
         self._reported: dict[FaultKind, int] = {}  # the window of the last report
         self._active: dict[FaultKind, ActiveFault] = {}
         self._cleared = 0.0  # Unix seconds

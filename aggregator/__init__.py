@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from aggregator.client.api import capture, flush, install, report, scope, statistics
     from aggregator.client.watch import watch
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 __all__ = ["__version__", "capture", "flush", "install", "report", "scope", "statistics", "watch"]
 
 

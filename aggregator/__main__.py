@@ -21,6 +21,8 @@ Run CMD, report an error if it fails, and exit with its status.
                       error gets its issue after the first failure
   --environment NAME  where CMD runs, such as production; also sets
                       AGGREGATOR_ENVIRONMENT for CMD
+  --silence PERIOD    report a hang if CMD prints nothing for this long, such
+                      as 30m; CMD keeps running
   --config FILE       report to the socket and the spool that this file names
 
 For a scheduled job, the fleet also reports an error if a run is missing:
@@ -101,7 +103,7 @@ def execute(arguments: Sequence[str]) -> int:
         if option in ("-h", "--help"):
             sys.stdout.write(HELP)
             return 0
-        if option in (*SCHEDULE, "--environment"):
+        if option in (*SCHEDULE, "--environment", "--silence"):
             options[option] = value if equals else _take_value(option, command)
             continue
         if option not in ("--service", "--severity", "--config", *IGNORED):
@@ -127,7 +129,8 @@ def execute(arguments: Sequence[str]) -> int:
     try:
         from aggregator.client.exec import run
 
-        return run(command, service=options.get("--service"), severity=severity, schedule=schedule)
+        service, silence = options.get("--service"), options.get("--silence")
+        return run(command, service=service, severity=severity, schedule=schedule, silence=silence)
     except Exception as error:  # raised only before the command has started
         _tell(f"cannot report errors from this command: {type(error).__name__}: {error}")
         return _replace_process(command)
@@ -139,7 +142,7 @@ def _take_value(option: str, words: list[str]) -> str:
         return ""
     value = words.pop(0)
     is_one_field = option == "--schedule" and len(value.split()) == 1 and not value.startswith("@")
-    lacks_unit = option in ("--every", "--grace") and value.isdecimal()
+    lacks_unit = option in ("--every", "--grace", "--silence") and value.isdecimal()
     if (is_one_field or lacks_unit) and "--" in words:
         import shutil
 

@@ -88,6 +88,7 @@ CLIENT_USES = {
     "aggregator.redact",
     "aggregator.shapes",
     "aggregator.steps",
+    "aggregator.times",
     "msgpack",
     "node.cli",
 }

@@ -41,6 +41,7 @@ def run(
     service: str | None = None,
     severity: str | None = None,
     schedule: Mapping[str, str] | None = None,
+    silence: str | None = None,
 ) -> int:
     """Run a command and return its exit status, or 128 + the number of the signal that ended it. For the main thread.
 
@@ -50,6 +51,7 @@ def run(
     The main process of a systemd unit does not return after a signal: it ends by the same one.
 
     `schedule` has the options of a scheduled job (see `check_in`). Then the node hears of each run, however it ends.
+    `silence` is a duration. If the command prints nothing for that long, a hang is reported.
     """
     name = arguments[0]
     relay = Relay()
@@ -62,6 +64,11 @@ def run(
     variables = {REPORTED: reported, SHOWN: f"{reported}-shown"}
     # So Python prints its frames at a segfault. An empty value turns that off.
     variables["PYTHONFAULTHANDLER"] = os.environ.get("PYTHONFAULTHANDLER", "1")
+    if silence is not None:
+        from aggregator.client.silence import watch_silence
+
+        watch_silence(silence, arguments, service, relay, _print)
+        variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
     try:
         status = _run(arguments, relay, variables, unit)
     except OSError as error:

@@ -12,6 +12,17 @@ import subprocess
 
 from aggregator.output.lines import Tail
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Protocol
+
+    class SilenceWatcher(Protocol):
+        tick: float  # The relay calls `count_tick` after at most so many seconds without output.
+
+        def note_output(self, output: int) -> None: ...
+        def count_tick(self, seconds: float, pid: int, is_output_open: bool) -> None: ...
+
+
 READ_BYTES = 64 * 1024
 OUTPUT, ERRORS = 1, 2
 # Without a descriptor that signals the end of the command, the relay checks the command at this interval.
@@ -26,6 +37,7 @@ class Relay:
 
     def __init__(self) -> None:
         self.tails = {OUTPUT: Tail(), ERRORS: Tail()}
+        self.silence: SilenceWatcher | None = None
         self.write_error = ""  # why standard output is incomplete
         self.stdout: int | None = None  # the argument for `Popen`
         self.stderr = subprocess.PIPE
@@ -71,9 +83,15 @@ class Relay:
                     is_open = self._copy(source, target) if source in ready else target not in ready
                     if not is_open:
                         close(source)
+                if self.silence and timeout and not ready and process.poll() is None:
+                    self.silence.count_tick(timeout / 1000, process.pid, is_output_open=output in pipes)
                 return process.poll() is None if ended is None else ended not in ready
 
-            while pipes and copy_ready(CHECK_MILLISECONDS if ended is None else None):
+            timeout = CHECK_MILLISECONDS if ended is None else None
+            if self.silence:
+                tick = round(self.silence.tick * 1000)
+                timeout = min(tick, timeout or tick)
+            while (pipes or self.silence) and copy_ready(timeout):
                 pass
             # The command's last words fit into its pipes. More comes from a process that it left behind.
             size = max((fcntl.fcntl(source, fcntl.F_GETPIPE_SZ) for source in pipes), default=0)
@@ -95,6 +113,8 @@ class Relay:
         """Returns False if the pipe must be closed."""
         data = os.read(source, READ_BYTES)
         self.tails[target].feed(data)
+        if self.silence and data:
+            self.silence.note_output(target)
         try:
             write_all(target, data)
         except OSError as error:

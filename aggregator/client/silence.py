@@ -1,0 +1,147 @@
+"""`exec --silence`: reports a command that has printed nothing for too long, and lets it run on.
+
+The time is counted in ticks of the relay and not read from a clock, so it stands still while `exec` is suspended.
+"""
+
+import contextlib
+import glob
+import os
+import stat
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from aggregator.client import api
+from aggregator.client.build import describe_command
+from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, report_hang
+from aggregator.client.job import name_command
+from aggregator.client.relay import ERRORS, OUTPUT, Relay
+from aggregator.client.settings import read_variable
+from aggregator.output.structured import remove_locals
+from aggregator.redact import hide_multiline
+
+TICKS_PER_LIMIT = 50
+SHORTEST_TICK, LONGEST_TICK = 0.05, 5.0  # seconds
+MAX_PROCESSES = 1_000
+
+
+def watch_silence(
+    given: str, arguments: Sequence[str], service: str | None, relay: Relay, tell: Callable[[str], None]
+) -> None:
+    """Let `relay` watch for a silence of the `given` duration, or tell the user why it cannot."""
+    limit = read_limit(given)
+    if limit is None:
+        tell(f"--silence {given[:40]!r} is ignored: {EXPECTED_LIMIT}")
+    elif relay.stdout is None:
+        tell("--silence is ignored: exec cannot see output on a terminal; add `| cat` to watch it")
+    else:
+        relay.silence = Silence(limit, arguments, service, relay, tell)
+
+
+class Silence:
+    """Measures how long a command has been silent. The relay calls its methods."""
+
+    def __init__(
+        self,
+        limit: float,
+        arguments: Sequence[str],
+        service: str | None,
+        relay: Relay,
+        tell: Callable[[str], None],
+    ) -> None:
+        self.tick = min(max(limit / TICKS_PER_LIMIT, SHORTEST_TICK), LONGEST_TICK)
+        self._limit, self._arguments, self._relay, self._tell = limit, arguments, relay, tell
+        self._name, self._service = name_command(
+            arguments, service or read_variable("AGGREGATOR_SERVICE")
+        )
+        self._has_warned = False
+        self._silent_seconds = 0.0
+        self._latest_output = OUTPUT
+
+    def note_output(self, output: int) -> None:
+        self._silent_seconds, self._latest_output = 0.0, output
+
+    def count_tick(self, seconds: float, pid: int, is_output_open: bool) -> None:
+        """Count a tick of `seconds` without output from the command `pid`."""
+        if self._silent_seconds > self._limit:  # This stall has been reported.
+            return
+        processes = _list_processes(pid)
+        if any(map(_is_suspended, processes)):
+            return
+        self._silent_seconds += seconds
+        if self._silent_seconds <= self._limit:
+            return
+        if not is_output_open or any(_has_written_to_file(each, self._limit) for each in processes):
+            self._silent_seconds = 0.0
+            self._warn_of_redirection()
+            return
+        try:
+            self._report()
+        except Exception as error:  # The relay must keep copying the output.
+            self._tell(f"could not report that {self._name} hangs: {type(error).__name__}: {error}")
+
+    def _warn_of_redirection(self) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            self._tell(
+                f"--silence cannot see the output that {self._name} redirects; "
+                "redirect the output of exec instead"
+            )
+
+    def _report(self) -> None:
+        if api.installed() is None:
+            api.install(self._service, hooks=())
+        client = api.installed()
+        if client is None:
+            return
+        name, limit = self._name, describe_limit(self._limit)
+        subject = (
+            name if self._service in (name, name.partition(".")[0]) else f"{name} ({self._service})"
+        )
+        report_hang(
+            client,
+            f"no output from {subject}",
+            subject,
+            context={**describe_command(self._arguments), "limit": limit},
+            logs=self._read_last_lines(client.settings.log_lines),
+        )
+        self._tell(f"{name} has printed nothing for {limit}; reporting a hang")
+
+    def _read_last_lines(self, count: int) -> list[str]:
+        """Return the ends of both outputs. The output that was written last comes last."""
+        if not count:
+            return []
+        order = (OUTPUT, ERRORS) if self._latest_output == ERRORS else (ERRORS, OUTPUT)
+        earlier, latest = (hide_multiline(self._relay.tails[output].lines()) for output in order)
+        share_of_latest = count - min(len(earlier), count // 2)
+        return [remove_locals(line) for line in [*earlier, *latest[-share_of_latest:]][-count:]]
+
+
+def _list_processes(pid: int) -> list[int]:
+    """Return a process and its descendants, because a script usually leaves the work to another program."""
+    processes = [pid]
+    for parent in processes:
+        if len(processes) >= MAX_PROCESSES:
+            break
+        for path in glob.glob(f"/proc/{parent}/task/*/children"):
+            with contextlib.suppress(OSError):  # The process may have ended.
+                processes += map(int, Path(path).read_bytes().split())
+    return processes
+
+
+def _is_suspended(pid: int) -> bool:
+    """Whether a signal or a debugger has stopped the process."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].startswith((b"T", b"t"))
+    except OSError:
+        return False
+
+
+def _has_written_to_file(pid: int, seconds: float) -> bool:
+    """Whether an output of the process is a file that has changed within the last `seconds`."""
+    for output in (OUTPUT, ERRORS):
+        with contextlib.suppress(OSError):
+            file = os.stat(f"/proc/{pid}/fd/{output}")
+            if stat.S_ISREG(file.st_mode) and time.time() - file.st_mtime < seconds:
+                return True
+    return False

@@ -6,6 +6,7 @@ The text is as hostile as the record. Redact and escape it before you show it.
 from typing import Any, cast
 
 from aggregator.records.facts import list_facts
+from aggregator.records.hangs import describe_other_stacks, without_other_stacks
 from aggregator.records.languages import PYTHON, language_of
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.trace_forms import FORMS, read_thrown
@@ -15,7 +16,9 @@ def trace(record: ErrorRecord) -> str:
     """The whole stack trace, or an empty text if the record has no exceptions."""
     if not record.exceptions:
         return ""
-    return "\n".join(FORMS[language_of(record)].lines(read_thrown(record)))
+    text = "\n".join(FORMS[language_of(record)].lines(read_thrown(record)))
+    others = describe_other_stacks(record)
+    return f"{text}\n\nOther threads and tasks (innermost frames):\n{others}" if others else text
 
 
 def request_and_task(record: ErrorRecord) -> dict[str, str]:
@@ -32,7 +35,7 @@ def request_and_task(record: ErrorRecord) -> dict[str, str]:
 def list_context(record: ErrorRecord) -> dict[str, Any]:
     """The context as people read it, with the fields of the log call and the facts about machine and packages."""
     fields = {"log_fields": record.log_fields} if record.log_fields else {}
-    return record.context | request_and_task(record) | fields | list_facts(record)
+    return without_other_stacks(record) | request_and_task(record) | fields | list_facts(record)
 
 
 def _read(value: object, *names: str) -> list[str]:

@@ -18,6 +18,7 @@ from aggregator.issues.text.advice import advise
 from aggregator.issues.text.render import short
 from aggregator.occurrences.occurrence import read_name
 from aggregator.records.facts import describe_shortages, list_facts
+from aggregator.records.hangs import describe_other_stacks, without_other_stacks
 from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.records.traceback_text import request_and_task
@@ -150,6 +151,8 @@ def error(node: Client, request: Request) -> View:
         "stack": stack_of(record, is_whole) if record else [],
         "split_frame": record and partial(split_frame, language=language_of(record)),
         "advice": advise(record).replace("`", "") if record else "",
+        "other_stacks": describe_other_stacks(record) if record else "",
+        "sent_context": without_other_stacks(record) if record else {},
         "logs": log_of(record, is_whole) if record else [],
         "doing": request_and_task(record) if record else {},
         "fact_rows": list_facts(record) if record else {},

@@ -55,6 +55,7 @@ from aggregator.issues.text.gap import NO_TRACE
 from aggregator.issues.text.provenance_text import describe_changes, link_line
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release, restore_release
 from aggregator.records.facts import describe_shortages, list_facts
+from aggregator.records.hangs import describe_other_stacks, is_hang, without_other_stacks
 from aggregator.records.languages import language_of
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
@@ -391,7 +392,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         *describe_fault(bundle, record),
-        settings.describe_cause(record) if record and not is_fault else "",
+        settings.describe_cause(record) if record and not (is_fault or is_hang(record)) else "",
         _origin(bundle, record, url),
         describe_changes(bundle.provenance, url),
         describe_outage(bundle),
@@ -453,7 +454,7 @@ def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:
         yield shortages
     if advice := advise(record):
         yield advice
-    if stack_trace and has_more:
+    if stack_trace and (has_more or describe_other_stacks(record)):
         yield _folded("Stack trace", fence(trace(record), TRACE_BYTES, 0.5))
     if any(line.strip() for line in logs):
         yield _folded("Log", fence("\n".join(logs), LOG_BYTES, 0.0))
@@ -466,7 +467,7 @@ def _folded(heading: str, text: str) -> str:
 
 
 def _context(record: ErrorRecord) -> dict[str, Any]:
-    context: dict[str, Any] = redact_value(record.context)
+    context: dict[str, Any] = redact_value(without_other_stacks(record))
     shown = {name: value for name, value in context.items() if name not in ELSEWHERE}
     shown |= list_facts(record, with_resources=False)
     if record.log_fields:  # `select_public` passes them only with `filing.variables`.

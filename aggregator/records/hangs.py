@@ -1,0 +1,25 @@
+"""Recognises the records that `expect_progress` and `exec --silence` send (see `aggregator.client.hang`)."""
+
+from typing import Any
+
+from aggregator.records.fields import as_list
+from aggregator.records.record import ErrorRecord
+
+OTHER_STACKS = "other_stacks"  # This field of the context describes the other threads and tasks.
+
+
+def is_hang(record: ErrorRecord) -> bool:
+    return record.type_name == "Hang" and record.fingerprint[:1] == ["hang"]
+
+
+def describe_other_stacks(record: ErrorRecord) -> str:
+    """Return the innermost frames of a hung program's other threads and tasks, or an empty text."""
+    stacks = as_list(record.context.get(OTHER_STACKS)) if is_hang(record) else ()
+    return "\n".join(each for each in stacks if isinstance(each, str))
+
+
+def without_other_stacks(record: ErrorRecord) -> dict[str, Any]:
+    """Return the context without the stacks, which readers find below the stack trace."""
+    if not is_hang(record):
+        return record.context
+    return {name: value for name, value in record.context.items() if name != OTHER_STACKS}

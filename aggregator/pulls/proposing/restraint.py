@@ -32,6 +32,7 @@ OUTSIDE = {
 }
 
 MACHINE_FAULT = "its message points to a broken or full machine, so the cause is outside the code"
+HANG = "the cause of a hang is often in another process; comment /fix on its issue to try anyway"
 
 OPEN = frozenset({"draft", "ready", "failed"})
 

@@ -23,6 +23,7 @@ from aggregator.pulls.proposing.bases import describe_base, find_base
 from aggregator.pulls.proposing.choose import why_paused
 from aggregator.pulls.proposing.propose import CHECKING, NO_SAMPLE, WHY_BYTES, Proposal, hold_back, save
 from aggregator.reason import Reason
+from aggregator.records.hangs import is_hang
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, kinds
@@ -107,6 +108,8 @@ class Attempts:
         evidence = Evidence(await self._read_sample(task), issue if is_requested or revise else None)
         if evidence.record and not evidence.issue and match_wording(evidence.record):
             return NoProposal(restraint.MACHINE_FAULT)
+        if evidence.record and not evidence.issue and is_hang(evidence.record):
+            return NoProposal(restraint.HANG)
         is_ordered = revise is not None or self._is_reset(task)
         attempt = _Attempt(task, fixing, files, red, occasion, evidence.record, is_ordered)
         if revise:

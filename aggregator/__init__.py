@@ -8,10 +8,21 @@ under `watch`) no hook is set, nothing is captured and nothing is sent.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from aggregator.client.api import capture, flush, install, report, scope, statistics
+    from aggregator.client.progress import expect_progress
     from aggregator.client.watch import watch
 
 __version__ = "0.12.0"
-__all__ = ["__version__", "capture", "flush", "install", "report", "scope", "statistics", "watch"]
+__all__ = [
+    "__version__",
+    "capture",
+    "expect_progress",
+    "flush",
+    "install",
+    "report",
+    "scope",
+    "statistics",
+    "watch",
+]
 
 
 def __getattr__(name: str) -> object:
@@ -19,6 +30,8 @@ def __getattr__(name: str) -> object:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     if name == "watch":
         from aggregator.client import watch as module
+    elif name == "expect_progress":
+        from aggregator.client import progress as module
     else:
         from aggregator.client import api as module
     value: object = getattr(module, name)

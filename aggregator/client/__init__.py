@@ -20,6 +20,7 @@ Running programs load these files after an upgrade, so they never move. Each top
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored
 - from exception to record: capture, own_code, log_fields, queue, build
 - facts about the machine and the packages: machine, disks, packages
+- hangs: progress, watchdog, stacks, awaits, hang_report, hang; for `exec`: silence
 - delivery: worker, sender, handover, outbox, spool, transport, connection
 - `aggregator exec`: exec, relay, job, ending, python_names, reported, shown; for schedules: check_in, time_zone
 - `exec` in a unit: main_process, notify_relay, witness, cgroup

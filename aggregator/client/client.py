@@ -189,7 +189,8 @@ class Client:
         self, message: str, type: str, options: dict[str, Any], exception: BaseException | None = None
     ) -> Capture:
         id = f"{self._id_prefix}-{next(self._ids)}"
-        capture = Capture(id, time.time(), threading.current_thread().name, message, type)
+        thread = options.get("thread") or threading.current_thread().name
+        capture = Capture(id, time.time(), thread, message, type)
         for name, value in options.items():
             if value is not None:
                 setattr(capture, name, value)

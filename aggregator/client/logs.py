@@ -20,6 +20,7 @@ import sys
 import threading
 from collections import deque
 from contextvars import Context, ContextVar, copy_context
+from weakref import WeakValueDictionary
 
 from aggregator.client.capture import VARIABLE_CHARS, follow_chain
 
@@ -90,6 +91,8 @@ class Log:
 
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
 _roles: dict[int, tuple[str, CodeType]] = {}
+# Another thread cannot read `_of_task`, so the report of a hang finds a scope by the frame that has opened it.
+_open_scopes: WeakValueDictionary[int, Scope] = WeakValueDictionary()
 
 
 class Logs:
@@ -119,6 +122,16 @@ class Logs:
         """The lines for an error that the caller reports."""
         return self.read_with_tags(exception)[0]
 
+    def read_for_stack(
+        self, frames: list[FrameType], inherited: Log | None
+    ) -> tuple[tuple[LogLine, ...], dict[str, str]]:
+        """Return the lines and tags of another thread or task. `frames` is its stack, outermost first."""
+        for reference in _open_scopes.valuerefs():
+            if scope := reference():
+                inherited = scope.find_log_in(frames) or inherited
+        log = _search(reversed(frames), inherited) or self._of_process
+        return tuple(self._open(log)), log.tags
+
     def _open(self, log: Log | None) -> deque[LogLine]:
         log = log or self._of_process
         if log.era is not self._era:
@@ -132,6 +145,7 @@ class Scope:
     """See `api.scope`. It is for one task or thread at a time."""
 
     def __init__(self, tags: Mapping[str, object]) -> None:
+        self._frame: FrameType | None = None
         self._tags: dict[str, str] = {}
         for name, value in tags.items():
             with contextlib.suppress(Exception):  # its text cannot be shown
@@ -151,19 +165,30 @@ class Scope:
         return functools.wraps(job)(run_async if iscoroutinefunction(job) else run)
 
     async def __aenter__(self) -> None:
-        self.__enter__()
+        self._begin()
 
     async def __aexit__(self, *raised: Any) -> None:
         self.__exit__(*raised)
 
     def __enter__(self) -> None:
+        self._begin()
+
+    def find_log_in(self, frames: list[FrameType]) -> Log | None:
+        """Return the log of this scope if one of `frames` has opened it."""
+        return self._log if self._frame in frames else None
+
+    def _begin(self) -> None:
         self._outer, self._log = _of_task.get(), Log()
         self._log.tags = (find_log() or self._log).tags | self._tags
         with contextlib.suppress(Exception):
+            self._frame = sys._getframe(2)  # pyright: ignore[reportPrivateUsage]
+            _open_scopes[id(self)] = self
             self._log.within = _search(_walk_stack())
         _of_task.set(self._log)
 
     def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        self._frame = None
+        _open_scopes.pop(id(self), None)
         if _of_task.get() is self._log:  # the garbage collector may close a coroutine in any task
             _of_task.set(self._outer)
         with contextlib.suppress(Exception):

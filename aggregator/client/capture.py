@@ -14,6 +14,7 @@ from types import FunctionType, ModuleType
 from aggregator import limits
 from aggregator.client.own_code import FOLDERS, is_installed_own
 from aggregator.client.short_repr import ShortRepr
+from aggregator.output.ray import shorten_message
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -192,7 +193,7 @@ def read_message(exception: BaseException) -> str:
         text, fields = str(exception), vars(exception)
         if "detail" in fields:  # Starlette writes "503: busy", and sentry-sdk sends "busy"
             text = text.removeprefix(f"{fields.get('status_code')}: ")
-        return text[:MESSAGE_CHARS]
+        return shorten_message(text)[:MESSAGE_CHARS]
     except Exception:
         return f"<{type(exception).__name__} whose text cannot be shown>"
 

@@ -40,7 +40,9 @@ class DryRun:
 
     def report(self, finding: Finding, service: str) -> None:
         trace, service = finding.trace, service or self._settings.service
-        type, message = (trace.raised.type, trace.raised.message) if trace else ("", finding.message)
+        type, message = (
+            (trace.raised.type, trace.raised.message) if trace else (finding.type, finding.message)
+        )
         name, title, replaced = self._name(service, type, message, tuple(trace.lines) if trace else ())
         count = 1
         for each in replaced:

@@ -81,7 +81,9 @@ class FoldingReporter:
     def report(self, finding: Finding, service: str, foreign: bool = False) -> None:
         """`foreign`: the finding comes from another machine or an earlier boot."""
         trace = finding.trace
-        type, message = (trace.raised.type, trace.raised.message) if trace else ("", finding.message)
+        type, message = (
+            (trace.raised.type, trace.raised.message) if trace else (finding.type, finding.message)
+        )
         if len(message) > TEXT_CHARS:
             self._send(self._describe(finding, service, foreign))
             return
@@ -148,7 +150,7 @@ class FoldingReporter:
         return {
             "context": {"logged": logged} if logged else None,
             "message": trace.raised.message if trace else finding.message,
-            "type": trace.raised.type if trace else None,
+            "type": trace.raised.type if trace else finding.type or None,
             "place": (_name_place(finding), foreign),
             "is_from_elsewhere": foreign,
             "service": service or None,

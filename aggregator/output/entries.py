@@ -34,6 +34,7 @@ _ASYNCIO = ("future: ", "handle: ", "task: ", "protocol: ", "transport: ", "sour
 _GOES_ON = re.compile(r"^(?:\s{1,16}(?:at \S|\.\.\. \d)|Caused by: |\t/\S{1,400}\.go:\d)")
 _NAMES_TYPE = re.compile(r"(?:Error|Exception|Throwable)(?::| \[|$)")
 _SECOND = re.compile(r"\d\d:\d\d:\d\d")
+_VLLM_PREFIX = re.compile(r"^ERROR \d\d-\d\d [\d:.]{8,15} \S{1,200}\.py:\d{1,6}\]")
 # Names of hosts, pods or containers, before a line that surely is a logger's.
 _LABEL = re.compile(
     r"^(?:\[[^\]]{1,200}+\]:? |[\w.\-]{1,99}+ {1,60}+\| "
@@ -112,10 +113,13 @@ class Gatherer:
         traces = self._find_traces()
         self._taken.update(index for trace in traces for index in trace.numbers)
         errors = self._find_errors()
+        announcing = {trace.numbers[0] - 1 for trace in traces}
         for trace in traces:
             own, logged = self._find_announcement(trace, errors)
             self._taken.update(own)
-            yield Entry(own, logged, trace, [*own, *trace.numbers])
+            rest = list(self._find_rest_of_message(trace, announcing))
+            self._taken.update(rest)
+            yield Entry(own, logged, trace, [*own, *trace.numbers, *rest])
         for index, logged in errors.items():
             if index in self._taken:
                 continue
@@ -144,6 +148,20 @@ class Gatherer:
             for source, numbered in split_sources(self._texts).items():
                 self._learned[source] = [index for index, _ in numbered]
         return traces
+
+    def _find_rest_of_message(self, trace: Trace, announcing: set[int]) -> Iterator[int]:
+        """vLLM repeats its prefix before each line of a long message, so each looks like a further error."""
+        last = trace.numbers[-1]
+        if not (prefix := _VLLM_PREFIX.match(self._texts[last])):
+            return
+        for index in range(last + 1, len(self._texts)):
+            if (
+                index in self._taken
+                or index in announcing
+                or not self._texts[index].startswith(prefix[0])
+            ):
+                return
+            yield index
 
     def _find_interruptions(self) -> Iterator[int]:
         """The log lines of other threads within stack traces."""

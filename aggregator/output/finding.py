@@ -17,3 +17,4 @@ class Finding(NamedTuple):
     source: str = ""  # as its wrappers name it
     process: str = ""  # as its logger names it
     head: str = ""  # the beginning of its first line with all wrappers, which may name a host and a time
+    type: str = ""  # a phrase that names an error without a stack trace, such as `Slurm job crashed`

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from aggregator.output.databases import is_redis_failure, shows_statement
 from aggregator.output.levels import LogLine, is_debug, read_level
+from aggregator.output.slurm import read_notice
 from aggregator.output.structured import read_trailing_fields
 
 _NAMES = (
@@ -63,6 +64,7 @@ _POSTGRES_CSV = (
     rf'[^,"]{{0,40}}+,(?:(?:"{_QUOTED}")?,){{2}}(?P<process>\d{{1,9}}),(?:(?:"{_QUOTED}"|[^,"]{{0,40}}+),){{7}}'
     rf'(?P<level>[A-Z]{{3,7}})\d?,\w{{5}},"(?P<message>{_QUOTED})'
 )
+_SLURM = r"(?P<level>(?:\*\*\* |Detected |Exceeded |Job |Step).*+)"
 
 # Threads and processes have changing names.
 _ORIGIN = re.compile(
@@ -127,6 +129,14 @@ def _read_failure(found: re.Match[str]) -> LogLine:
     return LogLine("error", found["level"])
 
 
+def _read_warning(found: re.Match[str]) -> LogLine:
+    return _read_plain(found)._replace(level="warning")
+
+
+def _read_slurm(found: re.Match[str]) -> LogLine:
+    return LogLine("error" if read_notice(found.string) else "", found["level"])
+
+
 def _read_statement(found: re.Match[str]) -> LogLine:
     return LogLine("", found.string.strip(), has_data=True)
 
@@ -165,6 +175,12 @@ FORMATS = (
     _format(
         rf"{_TIME}\[(?P<level>(?i:{_NAMES}))\] (?=(?P<process><[\d.]{{5,30}}>))", _read_rabbitmq, "] <"
     ),
+    # vLLM dumps its state before it logs the exception: `ERROR 03-03 09:15:01 [dump_input.py:72] `
+    _format(
+        r"(?P<level>ERROR) [\d\-]{5} [\d:.]{8,15} \[[\w./]{0,80}dump_input\.py:",
+        _read_warning,
+        "dump_input",
+    ),
     # Most loggers, and nginx, Apache, HAProxy, gunicorn, Kafka, Rails, Serilog, zap and tracing
     _format(_USUAL),
     # ClickHouse: `2026.03.03 09:15:01.120 [ 81 ] {query} <Error> `
@@ -199,6 +215,9 @@ FORMATS = (
     _format(r"\*\*\* (?P<level>FATAL CONFIG FILE ERROR)", _read_failure),  # Redis, before it has a log
     # Syslog's files drop the level of HAProxy.
     _format(r"(?P<level>(?:backend|proxy) \S{1,99} has no server available!)$", _read_failure),
+    # Slurm without a level, or within a line that the job has not finished
+    _format(rf".{{0,500}}?slurm(?:step)?d\S{{0,99}}: (?:error: )?{_SLURM}", _read_slurm, "slurm"),
+    _format(rf".{{0,500}}?\d\] error: {_SLURM}", _read_slurm, "] error: "),
     # Rails, Django, Hibernate, Sequelize, Prisma, TypeORM and MySQL print statements without a level.
     _format(
         r"(?P<level>(?:(?:\[[\w\-]{1,40}\] )?  [\w:? ]{0,99}+\([\d.]{1,12}ms\) |\(\d{1,4}\.\d{3}\)|Hibernate:|query:"

@@ -25,6 +25,15 @@ _PEER_LEFT = re.compile(
     r"Connection (?:closed|reset) by (?:remote )?peer|NCCL communicator was aborted|remote process exited"
     r"|ncclRemoteError|got signal: "
 )
+_KILLED = re.compile(
+    r"SIG(?:KILL|TERM)|\b(?:Killed|Terminated)\b|\bsignal:? (?:9|15)\b|(?:exitcode:|status|code) (?:-9|-15|137|143)\b"
+    r"|^Dist(?:Network|Store|Backend)Error|Command '(?:\[')?srun|DataLoader worker \(pid"
+)
+
+
+def follows_kill(text: str) -> bool:
+    """Whether a message only says that this process or one of its peers was killed."""
+    return any(pattern.search(text) for pattern in (_KILLED, _PEER_LEFT, _TRANSPORT))
 
 
 def is_launcher(raised: Raised) -> bool:

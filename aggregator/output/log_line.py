@@ -11,7 +11,7 @@ __all__ = ["Level", "LogLine", "may_be_error", "read_log_line"]
 
 _HINTS = (
     *("err", "eror", "fail", "fata", "ftl", "crit", "severe", "panic", "alert", "emerg", "exception"),
-    *("priority", " # ", "role", "no server", *kernel.HINTS),
+    *("priority", " # ", "role", "no server", "slurm", *kernel.HINTS),
 )
 _OF_TIME = "0123456789-/:.,+TZ []|\t"
 _NUMBER = re.compile(r"level\W{1,4}\d")

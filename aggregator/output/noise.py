@@ -30,6 +30,7 @@ _NOISE = re.compile(
     r"|BEGIN failed|dmesg\(1\) may |exit status \d+$|Try '|See '|[Uu]sage: |compilation terminated"
     r"|(?:Found )?\d{1,9} errors?(?: generated| in .{1,99})?\.?$"
     r"|srun: (?:error: \S{1,99} tasks? [\d,\-]{1,99}: (?:Exited|Terminated)|Terminating|Job step aborted|Force Term)"
+    r"|(?:\S{1,120}+ ){1,3}\*\*\* (?:JOB|STEP) \d.{1,300} CANCELLED AT \S{1,40}+ (?!DUE TO (?:TIME|NODE))"
     r"|mpi(?:run|exec) detected that |\[ERROR\](?:$| (?:->|\[Help|To see the full|Re-run Maven|For more info))"
     r"|\[ERROR\] +(?:After correcting the problems|mvn <)|\w{1,9}: (?:all|some) warnings being treated as errors"
     r"|npm ERR! (?:Exit status |Failed at the |This is probably not |\S{1,255}+ \S{1,99}: `)"

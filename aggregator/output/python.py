@@ -6,6 +6,7 @@
 import re
 
 from aggregator import limits
+from aggregator.output import ray
 from aggregator.output.noise import is_closing, is_other
 from aggregator.output.raised import (
     AT,
@@ -26,7 +27,10 @@ _FRAME = re.compile(
     r'^  File "(?P<file>[^"\n]{0,4096})", line (?P<line>\d{1,9})(?:, in (?P<function>.{1,512}))?$'
 )
 _NAMED = re.compile(r"^(?P<module>[\w.]{1,256}):(?P<function>[\w.<>]{1,256})$")
-_RAISED = re.compile(r"^(?P<type>[^\W\d][\w.<>]{0,255})(?::(?: |$)(?P<message>.*))?$", re.DOTALL)
+_RAISED = re.compile(
+    r"^(?P<type>[^\W\d][\w.<>]{0,255}(?:(?<=RayTaskError)\(\w{1,99}\))?)(?::(?: |$)(?P<message>.*))?$",
+    re.DOTALL,
+)
 # A group has a margin. Each of its members has one that is two columns further right.
 _MARGIN = re.compile(
     r"^(?P<indent>(?:  ){1,32})"
@@ -82,6 +86,7 @@ class _Chain:
         self._place: Frame | None = None  # without its source line, which follows it
         self._lines: list[str] = []
         self._is_quoted = False  # the message is the traceback of another process
+        self._worker_lines = 0  # of the message, up to the last frame of a Ray worker
 
     def read(self, line: str) -> bool:
         """Returns False if the line does not belong to the traceback any more."""
@@ -94,9 +99,13 @@ class _Chain:
             if self.is_message and not self._link:
                 return False
             self._begin()
+        elif self._link and ray.has_header(line):
+            self._continue_worker(line)
         elif self.is_message:
-            if is_other(line) or is_ignored(line) or len(self._lines) == MESSAGE_LINES:
+            if self._ends_message(line):
                 return False
+            if self._worker_lines and _FRAME.match(line):
+                self._worker_lines = len(self._lines)
             self._lines.append(line)
             self._is_quoted = len(self._lines) == 2 and line == _QUOTES
         elif line.startswith("  "):
@@ -104,6 +113,7 @@ class _Chain:
         elif line and not is_other(line):  # another thread may log between two frames
             self.is_message = True
             self._lines = [line]
+            self._worker_lines = 1 if ray.has_header(line) else 0
         return True
 
     def finish(self) -> Raised:
@@ -125,6 +135,22 @@ class _Chain:
             self.raised = Raised()
             self.raised.children.append((self._link, older))
         self.is_message, self._link, self._place, self._lines = False, "", None, []
+
+    def _ends_message(self, line: str) -> bool:
+        if self._worker_lines and ray.ends_message(self._lines, line):
+            return True
+        is_full = len(self._lines) == self._worker_lines + MESSAGE_LINES
+        return is_full or is_other(line) or is_ignored(line)
+
+    def _continue_worker(self, header: str) -> None:
+        """Read the header of a further exception in the chain of a Ray worker."""
+        if self._worker_lines:
+            if not self._lines[-1]:  # This empty line stood below the link.
+                self._lines.pop()
+            self._lines += [CAUSE if self._link == "cause" else CONTEXT, "", header]
+            self._link, self._worker_lines = "", len(self._lines)
+        else:  # The program has printed only the message of the `RayTaskError`.
+            self._begin()
 
     def _read_frame(self, line: str) -> None:
         found = _FRAME.match(line)
@@ -185,6 +211,9 @@ def count_foreign_lines(raised: Raised, is_running: bool) -> int:
 
     `is_running`: the program went on, so a line belongs to the message only if something shows that.
     """
+    if ray.has_header(raised.message):
+        restored = ray.restore_traceback(raised.message)
+        raised = read_python(restored, 0)[0] or raised
     lines = raised.message.split("\n")
     source = raised.frames[-1].source if raised.frames else ""
     is_short = _RAISES_TEXT.match(source) or (

@@ -9,6 +9,8 @@ from typing import NamedTuple
 
 from aggregator.output.entries import Gatherer, read_head
 from aggregator.output.finding import Finding as Finding
+from aggregator.output.kubelet import split_crash_loops
+from aggregator.output.slurm_log import SlurmEndings
 from aggregator.output.supervisors import SupervisedFailures
 from aggregator.output.wrapped import RecentFailures, list_causes
 from aggregator.output.wrappers import Line, Unwrapper, separate_sources
@@ -45,6 +47,7 @@ class LogReader:
         self._chars = 0
         self._recent = RecentFailures()
         self._supervised = SupervisedFailures()
+        self._slurm = SlurmEndings()
 
     @property
     def settled(self) -> int:
@@ -72,7 +75,9 @@ class LogReader:
         found = _join_outputs(sorted(found, key=lambda each: each.indexes[0]))
         findings = self._take_complete(found, self.count if until is None else until)
         findings = [each for each in findings if self._is_new(each)]
-        return self._supervised.fold(findings, is_last=until is None)
+        findings = self._supervised.fold(findings, is_last=until is None)
+        findings = self._slurm.fold(findings)
+        return [each for finding in findings for each in split_crash_loops(finding)]
 
     def _add(self, lines: list[Line]) -> None:
         for line in lines:

@@ -179,6 +179,8 @@ def _read_fields(fields: Fields) -> LogLine | None:
     mark = next((str(fields[key]) for key in _LEVEL_KEYS if key in fields), "")
     level = read_level(mark)
     message, cause, stack = (_pick(fields, keys) for keys in (_MESSAGE_KEYS, _CAUSE_KEYS, _STACK_KEYS))
+    if not level and message == "Error syncing pod, skipping":  # A kubelet's JSON has no level.
+        level = "error"
     stack = _repair(render_exception(fields, stack)) or stack
     stack = stack or next((text for text in (cause, message) if "\n" in text), "")
     if level in ("error", "fatal") and not _FRAME.search(stack):

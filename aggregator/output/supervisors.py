@@ -8,11 +8,13 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from aggregator.output import vllm
 from aggregator.output.entries import is_uncaught
 from aggregator.output.finding import Finding
 from aggregator.output.wrappers import is_one_program
 
 NEAR_LINES = 40  # between two reports of one failure
+LATE_LINES = 2_000  # vLLM logs lines for each waiting request between its reports
 NEAR_ROUNDS = 15  # calls of `fold` between them; `follow` makes one in a second
 STOP_ROUNDS = 45  # torchrun waits 30 seconds for its other ranks before it reports the failure
 FAILURES = 64  # that may still get a report
@@ -30,10 +32,12 @@ _NCCL_STOPS = (
     r"|(?:failure|Exception \(either an error or timeout\)) detected by watchdog"
     r"|Some NCCL operations have failed|To avoid data inconsistency|Stack trace of the failed collective)"
 )
+_VLLM_TIME = r"\d\d-\d\d [\d:.]{8,15} \[?(?:[\w./]{1,80}/)?"
+_VLLM = rf"(?:{_VLLM_TIME}\w{{1,60}}\.py:\d{{1,6}}\] )?"
 
 # They match `_describe`. `pid` must agree where two reports have it, and only one with `each` may repeat.
 # An `early` one waits for a better one: Celery names the lost task ten seconds after the end of its process.
-# No report follows a `final` one.
+# No report follows a `final` one. A `late` one may be `LATE_LINES` away.
 _REPORTS = {
     "gunicorn": (
         r"WORKER TIMEOUT \(pid:(?P<pid>\d{1,9})|Exception in worker process",
@@ -61,6 +65,15 @@ _REPORTS = {
         r"(?P<early>failed \(exitcode: 1\) local_rank)",
         rf"(?P<early>)(?P<each>{_NCCL_STOPS})",
     ),
+    "vllm": (
+        rf"(?P<each>{_VLLM}(?:WorkerProc (?:hit an exception|failed)|Exception in worker VllmWorker))",
+        rf"{_VLLM}(?:EngineCore (?:encountered a fatal|hit an exception|failed to start)|Engine background task failed)"
+        rf"|{_VLLM_TIME}engine\.py:\d{{1,6}}\] \w{{1,60}}\(",
+        r"(?P<late>)(?P<each>cause in vLLM$)",
+        rf"{_VLLM}(?:Worker|Engine core) proc \S{{1,60}} died unexpectedly",
+        r"(?P<late>)(?P<each>consequence in vLLM$)",
+        rf"(?P<late>)(?P<each>{_VLLM}(?:\w{{1,9}}LLMEngine is already dead|Engine iteration timed out))",
+    ),
 }
 _ROLES = {
     f"{name}{rank}": (name, rank) for name, reports in _REPORTS.items() for rank in range(len(reports))
@@ -83,6 +96,7 @@ class _Report(NamedTuple):
     has_hung: bool  # its stack trace shows where
     is_early: bool
     is_final: bool
+    is_late: bool
     finding: Finding
     place: int  # the number of its line, if each finding had one line
     round: int
@@ -122,7 +136,7 @@ class SupervisedFailures:
 
     def _add(self, report: _Report) -> _Report | None:
         """Returns the best earlier report of the same failure."""
-        while self._failures and not _is_near(self._failures[0][-1], report):
+        while self._failures and not _is_near(self._failures[0][-1], report, is_late=True):
             self._failures.popleft()
         failure = next((each for each in self._failures if _belongs(report, each)), None)
         if failure is None:
@@ -139,11 +153,13 @@ class SupervisedFailures:
         if not found or not (role := found.lastgroup):
             return None
         groups = found.groupdict()
-        each, hung, early, final = (
-            f"{role}_{mark}" in groups for mark in ("each", "hung", "early", "final")
+        each, hung, early, final, late = (
+            f"{role}_{mark}" in groups for mark in ("each", "hung", "early", "final", "late")
         )
         process = groups.get(f"{role}_pid") or (finding.process if finding.trace and not each else "")
-        return _Report(*_ROLES[role], process, each, hung, early, final, finding, place, self._round)
+        return _Report(
+            *_ROLES[role], process, each, hung, early, final, late, finding, place, self._round
+        )
 
 
 def _describe(finding: Finding) -> list[str]:
@@ -151,6 +167,10 @@ def _describe(finding: Finding) -> list[str]:
     trace = finding.trace
     if not trace or not (frames := trace.raised.frames):
         return [finding.message]
+    if vllm.is_consequence(trace.raised):
+        return ["consequence in vLLM"]
+    if vllm.is_cause(trace.raised):
+        return [finding.message, "cause in vLLM"]
     origin = "uncaught" if is_uncaught(trace) else f"from {frames[0].function}"
     return [
         f"{trace.raised.type} in {frames[-1].function}: {trace.raised.message}",
@@ -159,15 +179,16 @@ def _describe(finding: Finding) -> list[str]:
     ]
 
 
-def _is_near(earlier: _Report, report: _Report) -> bool:
+def _is_near(earlier: _Report, report: _Report, is_late: bool) -> bool:
+    lines = LATE_LINES if is_late and earlier.supervisor == "vllm" else NEAR_LINES
     rounds = STOP_ROUNDS if earlier.supervisor == "torchrun" else NEAR_ROUNDS
-    return report.place - earlier.place <= NEAR_LINES and report.round - earlier.round <= rounds
+    return report.place - earlier.place <= lines and report.round - earlier.round <= rounds
 
 
 def _belongs(report: _Report, failure: list[_Report]) -> bool:
     return (
         failure[0].supervisor == report.supervisor
-        and _is_near(failure[-1], report)
+        and _is_near(failure[-1], report, report.is_late)
         and not failure[-1].is_final
         and (
             all(each.rank != report.rank for each in failure)

@@ -17,6 +17,7 @@ from aggregator.output import (
     python,
     ruby,
     rust,
+    vllm,
 )
 from aggregator.output.line_ends import split_lines, trim_end
 from aggregator.output.lines import TAIL_LINES, clean
@@ -53,7 +54,8 @@ def find_traces(lines: Sequence[str], *, is_running: bool = False) -> list[Trace
 def find_last_trace(lines: Sequence[str], *, is_running: bool = False) -> Trace | None:
     """The stack trace that says why a program ended. Only one near the end does."""
     sources: dict[str, list[Trace]] = {}
-    for trace in find_traces(lines, is_running=is_running):
+    found = find_traces(lines, is_running=is_running)
+    for trace in found:
         sources.setdefault(trace.source, []).append(trace)
     last = [trace for traces in sources.values() if (trace := _choose(traces))]
     if not any(launchers.is_launcher(trace.raised) for trace in last):
@@ -67,6 +69,8 @@ def find_last_trace(lines: Sequence[str], *, is_running: bool = False) -> Trace 
     )
     if not first:
         return None
+    if any(vllm.is_consequence(trace.raised) for trace in last):
+        return next((trace for trace in reversed(found) if vllm.is_cause(trace.raised)), first)
     later = (t for traces in sources.values() for t in traces if t.numbers[0] > first.numbers[0])
     return next((t for t in later if launchers.explains(t.raised, first.raised)), first)
 

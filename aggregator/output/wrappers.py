@@ -61,7 +61,8 @@ _FORMS = {
     "torch": r"(?P<source>\[rank\d{1,6}\]): ?",
     "torchrun": r"(?P<source>\[default\d{1,6}\]):" + _ODD_SPACE,
     "mpi": r"(?P<source>\[\d{1,6},\d{1,6}\]<std(?:err|out)>):" + _ODD_SPACE,
-    "ray": rf"(?P<source>\([\w.]{{1,99}}+ pid=[^)]{{1,99}}+\)){_END}",
+    # also vLLM
+    "ray": rf"(?P<source>\([\w.]{{1,99}}+(?: rank=\d{{1,6}})? pid=[^)]{{1,99}}+\)){_END}",
     "buildkit": rf"(?P<source>#\d{{1,4}}) \d{{1,6}}\.\d{{1,3}}{_END}",
     "turborepo": rf"(?P<source>{_NO_LEVEL}[@a-z][\w/.\-]{{0,99}}+:{_TASK}):{_END}",
     "pnpm": rf"(?P<source>(?:\.|[@\w.\-]{{1,99}}+/[\w/.\-]{{1,99}}+) {_TASK}):{_END}",
@@ -78,7 +79,10 @@ _GROUPS = {
 }
 _TIME = re.compile(rf"^(?:{_ANY_TIME}\]?:?|\d{{1,6}}\.\d{{3}}){_END}")
 _CONTROL = re.compile(r"#0(11|12|15|33)")  # rsyslog writes control characters so
-_WITHIN_PROGRAM = re.compile(r"std(?:out|err) |(?<=\S)\[\d{1,9}\]|\[(?:rank|default)\d{1,6}\] ")
+_WITHIN_PROGRAM = re.compile(
+    r"std(?:out|err) |(?<=\S)\[\d{1,9}\]|\[(?:rank|default)\d{1,6}\] "
+    r"|\((?:APIServer|ApiServer|EngineCore|VllmWorker|Worker(?=[_ ]))[\w =]{1,99}+\) "
+)
 
 
 class Line(NamedTuple):

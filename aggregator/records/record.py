@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.output.raised import flatten
+from aggregator.output.ray import shorten_message
 from aggregator.records.fields import as_long_text
 from aggregator.records.typed import tidy
 from aggregator.text import UNREADABLE, brief
@@ -297,7 +298,7 @@ def parse_traceback(text: str) -> StackTrace | None:
     for each, link, parent in flatten(raised):
         frames = [Frame(**frame._asdict()) for frame in each.frames]
         trace.exceptions.append(ExceptionInfo(each.type, each.module, link, parent, frames))
-        trace.messages.append(each.message)
+        trace.messages.append(shorten_message(each.message))
     return trace
 
 

@@ -5,8 +5,12 @@ import re
 from msgspec.structs import replace
 
 from aggregator import limits
+from aggregator.output import ray
 from aggregator.output.dask import read_repr
+from aggregator.output.vllm import DEAD_ENGINE
 from aggregator.records.record import ErrorRecord, bare_name, parse_traceback
+
+RAY_MESSAGES = 4  # Only this many messages of a record are parsed, so that it costs little.
 
 _TRACEBACK = "Traceback (most recent call last):\n"
 # PyTorch puts the traceback of a worker into the message.
@@ -17,7 +21,7 @@ _WRAPPERS = frozenset(
     """
     AggregateException CompletionException ExceptionInInitializerError ExecutionException InvocationTargetException
     NestedServletException PrivilegedActionException ProcessRaisedException RetryError TargetInvocationException
-    TypeInitializationException UncheckedExecutionException UndeclaredThrowableException
+    TypeInitializationException UncheckedExecutionException UndeclaredThrowableException UserCodeException
     """.split()  # noqa: SIM905
 )
 _FIXED_TEXT = re.compile(
@@ -30,6 +34,7 @@ _FIXED_TEXT = re.compile(
 
 def with_worker_frames(record: ErrorRecord) -> ErrorRecord:
     """`record` with the exception of a worker process as a cause. A pool hands over its traceback only as text."""
+    record = _without_waiting_request(_with_ray_worker(record))
     for index, exception in enumerate(record.exceptions):
         message = record.message_of(index)
         if message.startswith("Caught KeyError in ", 1):  # a KeyError shows the `repr` of its text
@@ -43,6 +48,41 @@ def with_worker_frames(record: ErrorRecord) -> ErrorRecord:
     return record
 
 
+def _with_ray_worker(record: ErrorRecord) -> ErrorRecord:
+    """The worker's exception replaces Ray's, so the name does not depend on who waited for the task."""
+    quoting = [n for n in range(len(record.exceptions)) if ray.has_header(record.message_of(n))]
+    for index in quoting[:RAY_MESSAGES]:
+        lines = ray.restore_traceback(record.message_of(index))
+        record = _add_cause(record, index, "\n".join(lines), None)
+    return record
+
+
+def _without_waiting_request(record: ErrorRecord) -> ErrorRecord:
+    """vLLM raises one exception in all requests when its engine dies. Only a cause says more than its type."""
+    chain: list[int] = []
+    for index, exception in enumerate(record.exceptions):
+        is_dead = bare_name(exception.type) in DEAD_ENGINE and exception.module.startswith("vllm")
+        if (not chain and is_dead and exception.link != "context") or (
+            chain and exception.link == "cause" and exception.parent == chain[-1]
+        ):
+            chain.append(index)
+        elif exception.link == "member" and not is_dead and not exception.type.endswith("Group"):
+            return record
+    if not chain:
+        return record
+    dead, *causes = (record.exceptions[index] for index in chain)
+    exceptions = [replace(dead, link="", parent=0, frames=[])]
+    exceptions += [replace(cause, parent=parent) for parent, cause in enumerate(causes)]
+    messages = [record.message_of(index) for index in chain[1:]]
+    return replace(
+        record,
+        type=dead.type,
+        message="vLLM's engine has died",
+        messages=messages,
+        exceptions=exceptions,
+    )
+
+
 def _add_cause(record: ErrorRecord, index: int, text: str, words: str | None) -> ErrorRecord:
     """The exception at `index` keeps `words` as its message. Without any, the cause takes its place."""
     trace = parse_traceback(text)
@@ -52,7 +92,11 @@ def _add_cause(record: ErrorRecord, index: int, text: str, words: str | None) ->
     messages = [record.message_of(number) for number in range(len(exceptions))]
     first, *others = trace.exceptions
     if words is None:
-        exceptions[index] = replace(first, link="cause", parent=exceptions[index].parent)
+        carrier = exceptions[index]
+        link = "cause" if carrier.type.endswith("RemoteTraceback") else carrier.link
+        exceptions[index] = replace(first, link=link, parent=carrier.parent)
+        if index == 0 and bare_name(record.type_name) == bare_name(carrier.type):
+            record = replace(record, type=first.type)
         messages[index] = trace.messages[0]
     else:
         exceptions.append(replace(first, link="cause", parent=index))

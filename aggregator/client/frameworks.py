@@ -40,6 +40,7 @@ class Frameworks:
             # `logging.config.dictConfig` disables the loggers of the server and of the worker
             "starlette.middleware.errors": self._hook_failures_of_starlette,
             "celery.signals": self._hook_celery,
+            "celery.worker.request": lambda module: hooks.killed_tasks.hook(module),
             "hydra._internal.utils": self._hook_hydra,
             "django.core.management.base": self._hook_django_commands,
             "rich.traceback": self._hook_rich,  # Streamlit draws its exceptions with it.

@@ -19,6 +19,7 @@ from types import TracebackType
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
 from aggregator.client.ignored import is_callers_mistake, is_complaint, is_listed
+from aggregator.client.killed_tasks import KilledTasks
 from aggregator.client.log_call import LogCall, find_exception
 from aggregator.client.look_ahead import shows_exception_next
 from aggregator.client.marks import (
@@ -56,7 +57,8 @@ PLACES: dict[str, tuple[Any, str]] = {
     "logging": (logging.Logger, "callHandlers"),
     "printed": (TracebackException, "print"),  # `print_exc` and `print_exception` end here
 }
-REPEATED = ("django.server", "celery.redirected")  # these loggers repeat what others have said
+# These loggers only repeat or accompany an error that another logger reports.
+REPEATED = ("django.server", "celery.redirected", "vllm.logging_utils.dump_input")
 # these loggers may get a substitute for the exception, which Celery can pickle
 SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
 # uvicorn logs these right after the exception that has caused them.
@@ -118,6 +120,7 @@ class Hooks:
             "logging": self._make_method(),
             "printed": self._make_print(),
         }
+        self.killed_tasks = KilledTasks(client.report, lambda: client.settings)
         self._frameworks = Frameworks(self)
         self._logged = LoggedMessage()
         self._uvicorn_failed = float("-inf")  # when uvicorn last logged an error, in monotonic seconds
@@ -130,6 +133,7 @@ class Hooks:
         elif self._wanted and not wanted:
             self._frameworks.remove()
         self._wanted = wanted
+        self.killed_tasks.is_wanted = "logging" in wanted
         if "asyncio" in wanted:  # it logs its failed tasks
             wanted |= {"logging"}
         for name, (module, attribute) in PLACES.items():
@@ -271,6 +275,8 @@ class Hooks:
             before, self._uvicorn_failed = self._uvicorn_failed, time.monotonic()
             if text in UVICORN_SUMMARIES and self._uvicorn_failed - before < SUMMARY_SECONDS:
                 return True
+        if self.killed_tasks.take(record):
+            return True
         return _is_repeated(record) or is_complaint(record.name, text, vars(record))
 
     @contextlib.contextmanager
@@ -410,4 +416,6 @@ def _is_repeated(record: logging.LogRecord) -> bool:
     """Whether another record or another process reports this error."""
     if record.process not in (None, os.getpid()) or record.name in REPEATED:
         return True
+    if record.name == "vllm.entrypoints.launcher":
+        return "is already dead" in str(record.msg)
     return record.name == "django.request" and not record.exc_info  # the program answers 500 on purpose

@@ -132,9 +132,8 @@ TASKS = (
     Situation(
         "Celery loses a process",
         "celery_app.py prefork die",
-        errors=2,
         serves=True,
-        note="The pool and the task fail. sentry-sdk sends the first error twice.",
+        note="sentry-sdk also sends the log line of the pool, twice.",
     ),
     Situation(
         "RQ",

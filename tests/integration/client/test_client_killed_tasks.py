@@ -1,0 +1,68 @@
+"""A real Celery worker loses the processes of its tasks."""
+
+from collections import Counter
+
+import pytest
+
+from tests.integration.client.reports import report
+from tests.unit.output.named import sign_fields
+
+WORKER = """
+import os, pathlib, time, celery
+os.chdir(pathlib.Path(__file__).parent)
+os.mkdir("queue")
+app = celery.Celery("mill", broker="filesystem://")
+app.conf.broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue", "polling_interval": 0.05}
+app.conf.update(worker_lost_wait=0.0001, worker_prefetch_multiplier=10)
+
+@app.task
+def grind():
+    os.kill(os.getpid(), 9)
+
+@app.task(acks_late=True, reject_on_worker_lost=True)
+def sift():
+    if not os.path.exists("tried"):
+        open("tried", "w").close()
+        os.kill(os.getpid(), 9)
+
+@app.task(time_limit=0.2)
+def soak():
+    time.sleep(600)
+
+failed = set()
+
+@celery.signals.task_failure.connect
+def stop_after_all(task_id, **_):
+    failed.add(task_id)
+    if len(failed) == 3:
+        os.kill(os.getpid(), 15)
+
+if os.environ["QUIET"]:
+    celery.signals.setup_logging.connect(lambda **_: logging.disable(), weak=False)
+for task in (sift, grind, grind, soak):
+    task.delay()
+    time.sleep(0.002)  # The broker sorts its files by their millisecond.
+app.worker_main(["worker", "-c1", "--without-mingle", "--without-gossip"])
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("quiet", ["", "yes"])
+def test_each_kill_of_a_celery_task_is_one_error_that_names_the_task(tmp_path, quiet):
+    counts = Counter()
+    for record in report(tmp_path, WORKER, QUIET=quiet):
+        counts[sign_fields(**record).title] += record["count"]
+    assert counts == {
+        "WorkerLostError: mill.grind ended with signal 9 (SIGKILL)": 2,
+        "WorkerLostError: mill.sift ended with signal 9 (SIGKILL)": 1,
+        "TimeLimitExceeded: mill.soak was killed at its time limit": 1,
+    }
+
+
+@pytest.mark.long
+def test_death_of_a_process_without_a_task_is_still_an_error(tmp_path):
+    code = """
+        import celery.worker.request
+        log.error("Process %r pid:%r exited with %r", "ForkPoolWorker-1", 81, "signal 9 (SIGKILL)")
+    """
+    assert len(report(tmp_path, code)) == 1

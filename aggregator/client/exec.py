@@ -59,6 +59,7 @@ def run(
     problem = ""  # a reason that the command cannot give itself
     started = time.monotonic()
     kills = count_memory_kills()
+    terminations: list[float] = []  # when SIGTERM came, in Unix seconds
     # A program that reports its own failure creates this file. Nobody can guess the name.
     reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
     variables = {REPORTED: reported, SHOWN: f"{reported}-shown"}
@@ -70,7 +71,7 @@ def run(
         watch_silence(silence, arguments, service, relay, _print)
         variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
     try:
-        status = _run(arguments, relay, variables, unit)
+        status = _run(arguments, relay, variables, unit, terminations)
     except OSError as error:
         if error.filename is None:  # no descriptor, process or memory left
             raise
@@ -87,20 +88,29 @@ def run(
     own_status = status if unit and status != -signal.SIGPIPE else exit_status
     is_reported = take_status(reported) == exit_status
     shown = take_names(variables[SHOWN])
-    if status and not _was_stopped(status, unit):
+    if exit_status == BY_SIGNAL + signal.SIGTERM:
+        terminations.append(time.time())
+    is_stopped = _was_stopped(status, unit)
+    if status and (not is_stopped or (terminations and _may_be_slurm(relay))):
         try:
             if is_reported:
                 mark_reported(own_status)  # another `aggregator exec` may have started this one
             else:
                 from aggregator.client.job import Job, read_outputs, report_job
+                from aggregator.client.slurm_job import find_end
+                from aggregator.output.slurm import KILLS
 
                 errors, output = relay.tails[ERRORS].lines(), relay.tails[OUTPUT].lines()
                 failure = read_outputs(errors, output, relay.is_mixed)
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
-                job = Job(arguments, status, seconds, count_memory_kills() > kills, [*errors, *output])
-                rest = leave_out_shown(failure, shown, status)
-                report_job(job, rest or failure, service, severity, own_status, is_counted=not rest)
+                job = Job(arguments, status, seconds, count_memory_kills() > kills, [*output, *errors])
+                end = find_end(job, failure, min(terminations, default=None))
+                if end in KILLS:
+                    report_job(job._replace(kill=end), failure, service, severity, own_status)
+                elif not end and not is_stopped:
+                    rest = leave_out_shown(failure, shown, status)
+                    report_job(job, rest or failure, service, severity, own_status, is_counted=not rest)
         except Exception as error:  # the exit status matters more
             _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
     if schedule:
@@ -133,6 +143,13 @@ def _was_stopped(status: int, unit: MainProcess | None) -> bool:
     return -status in STOPS or number == signal.SIGINT or (unit is not None and number in unit.received)
 
 
+def _may_be_slurm(relay: Relay) -> bool:
+    """Slurm sends SIGTERM for a failure, too. This test spares other stops the time to load the parser."""
+    lines = (line for tail in relay.tails.values() for line in tail.lines())
+    marks = ("srun: ", "slurm", " CANCELLED AT ")
+    return "SLURM_JOB_END_TIME" in os.environ or any(mark in line for line in lines for mark in marks)
+
+
 def _explain_start(name: str, error: OSError) -> str:
     """Why a command cannot be started."""
     if not isinstance(error, FileNotFoundError):
@@ -143,12 +160,18 @@ def _explain_start(name: str, error: OSError) -> str:
 
 
 def _run(
-    arguments: Sequence[str], relay: Relay, variables: dict[str, str], unit: MainProcess | None
+    arguments: Sequence[str],
+    relay: Relay,
+    variables: dict[str, str],
+    unit: MainProcess | None,
+    terminations: list[float],
 ) -> int:
     running: list[subprocess.Popen[bytes]] = []
     early: list[int] = []
 
     def pass_on(number: int, _: FrameType | None) -> None:
+        if number == signal.SIGTERM:
+            terminations.append(time.time())
         if unit:
             unit.received.add(number)
         if unit or number in PASSED_ON:

@@ -16,6 +16,7 @@ from aggregator.client.reported import FinalAnswer, as_exit_status
 from aggregator.client.settings import read_variable
 from aggregator.client.shown import as_counted
 from aggregator.output.failure import Failure, read_failure, read_mixed
+from aggregator.output.slurm import BY_SLURM, End, read_notice
 from aggregator.output.structured import remove_locals
 from aggregator.output.traces import shorten
 from aggregator.redact import hide_multiline
@@ -27,10 +28,11 @@ class Job(NamedTuple):
     seconds: float
     ran_out_of_memory: bool
     output: Sequence[str] = ()  # the last lines of both outputs
+    kill: End | None = None  # why Slurm has killed it
 
     @property
     def was_killed(self) -> bool:
-        return signal.SIGKILL in (-self.status, self.status - BY_SIGNAL)
+        return bool(self.kill) or signal.SIGKILL in (-self.status, self.status - BY_SIGNAL)
 
 
 def read_outputs(errors: Sequence[str], output: Sequence[str] = (), is_mixed: bool = False) -> Failure:
@@ -52,6 +54,18 @@ def name_command(arguments: Sequence[str], service: str | None) -> tuple[str, st
     return name, service or name.removesuffix(".py")
 
 
+def _describe_job(name: str, job: Job, failure: Failure) -> tuple[str, str]:
+    if job.kill is End.MEMORY:  # The error is the same as if `exec` had seen the kill itself.
+        return describe(name, -signal.SIGKILL, (), ran_out_of_memory=True)
+    if job.kill:
+        return f"{name} {job.kill.value}", BY_SLURM
+    if read_notice(failure.reason):  # Slurm kills the other tasks after the first crash.
+        crash = next((each for each in map(read_notice, job.output) if each and each.signal), None)
+        if crash and (crash.signal != "Killed" or not job.was_killed):
+            return f"{name} {crash.end.value}", crash.signal
+    return describe(name, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
+
+
 def report_job(
     job: Job,
     failure: Failure,
@@ -71,7 +85,7 @@ def report_job(
         return
     is_other = service and service not in (name, name.partition(".")[0])
     speaker = f"{name} ({service})" if is_other else name
-    kind, message = describe(speaker, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
+    kind, message = _describe_job(speaker, job, failure)
     has_trace = client.settings.stack_trace and not job.was_killed
     answer = FinalAnswer(own_status or as_exit_status(job.status))
     id = client.report(

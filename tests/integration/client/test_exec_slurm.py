@@ -1,0 +1,97 @@
+"""`exec` tells why Slurm has ended its command. Scripts imitate Slurm's lines and signals."""
+
+import sys
+import time
+
+import pytest
+
+from tests import forked
+from tests.integration.fake_node import FakeNode
+from tests.integration.programs import PATIENT, ROOT, environment
+from tests.unit import slurm_logs as slurm
+from tests.unit.output.named import sign_fields
+
+MEMORY = "fit.sh ran out of memory: it was killed (SIGKILL)"
+TIME_LIMIT = "fit.sh reached its time limit: it was killed by Slurm"
+BUG, BUG_TITLE = slurm.trace("OSError: no checkpoint"), "OSError: no checkpoint in fit.fit"
+
+
+def run_job(folder, lines, ending="exit 1", **variables):
+    (folder / "log").write_text("\n".join(["epoch 3 loss 0.41", *lines, ""]))
+    (folder / "fit.sh").write_text(f"cat log >&2\n{ending}\n")
+    command = [sys.executable, "-m", "aggregator", "exec", "--", "sh", "fit.sh"]
+    with FakeNode(folder / "ingest.sock") as node:
+        done = forked.run(
+            command, env=environment(folder, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables), cwd=folder
+        )
+    assert "could not report" not in done.stderr
+    return node.records
+
+
+def titles(records):
+    return [sign_fields(**each).title for each in records]
+
+
+def handle_sigterm(status):
+    return f"trap 'exit {status}' TERM; kill $PPID; while :; do sleep 0.01; done"
+
+
+def test_memory_kill_on_another_node_is_critical_but_foreign(tmp_path):
+    (record,) = run_job(tmp_path, slurm.MEMORY[0])
+    assert titles([record]) == [MEMORY]
+    assert (record["severity"], record["foreign"]) == ("critical", True)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("logs", "expected"),
+    [
+        (slurm.MEMORY, [MEMORY]),
+        (slurm.TIME_LIMITS, [TIME_LIMIT]),
+        (slurm.CRASHES, ["fit.sh crashed: Bus error"]),
+        (slurm.NODE_FAILURES, ["fit.sh lost a node: it was killed by Slurm"]),
+        (slurm.CANCELLATIONS, []),
+    ],
+)
+def test_lines_of_slurm_give_the_reason(tmp_path, logs, expected):
+    for log in logs:
+        assert titles(run_job(tmp_path, log)) == expected, log
+    # A script that SIGTERM ends is an error only if Slurm has killed it.
+    for ending in ("exit 143", "exit 137", *(() if logs is slurm.CRASHES else ("kill $$",))):
+        assert titles(run_job(tmp_path, logs[0], ending)) == expected, ending
+    assert not run_job(tmp_path, logs[0], "exit 0")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("seconds_left", "lines", "ending", "expected"),
+    [
+        (50, [], "kill $$", [TIME_LIMIT]),
+        (-200, slurm.SIGNALLED, handle_sigterm(1), [TIME_LIMIT]),
+        (0, [], handle_sigterm(0), []),
+        (0, [], "kill -HUP $$", []),
+        (0, [slurm.cancelled("JOB 7")], "kill $$", []),
+        (0, BUG, "exit 1", [BUG_TITLE]),
+        (3600, [], "kill $$", []),
+        (3600, [], "exit 143", []),
+        (3600, slurm.SIGNALLED, handle_sigterm(1), []),
+        (3600, BUG, handle_sigterm(1), [BUG_TITLE]),
+        (None, [], "kill $$", []),
+    ],
+)
+def test_sigterm_is_a_time_limit_only_near_the_end_time(tmp_path, seconds_left, lines, ending, expected):
+    end = "soon" if seconds_left is None else str(int(time.time()) + seconds_left)
+    assert titles(run_job(tmp_path, lines, ending, SLURM_JOB_ID="7", SLURM_JOB_END_TIME=end)) == expected
+
+
+@pytest.mark.long
+def test_lines_of_slurm_do_not_hide_the_failure_of_the_job_itself(tmp_path):
+    stopped = [slurm.tasks("Exited with exit code 1"), slurm.cancelled("STEP 7.0")]
+    assert titles(run_job(tmp_path, BUG + stopped, "exit 143", SLURM_JOB_ID="7")) == [BUG_TITLE]
+    assert titles(run_job(tmp_path, slurm.MEMORY[1] + BUG + stopped)) == [BUG_TITLE]
+    assert titles(run_job(tmp_path, BUG, "exit 143", SLURM_JOB_ID="7")) == [BUG_TITLE]
+    assert run_job(tmp_path, [stopped[1], "the accuracy is too low"])
+    assert run_job(tmp_path, [stopped[1]], "kill -ALRM $$")
+    reason = "cannot open the data set"
+    for log in ([reason, *stopped], [reason, stopped[1]], [*slurm.MEMORY[1], reason]):
+        assert titles(run_job(tmp_path, log)) == [f"fit.sh failed: {reason}"], log

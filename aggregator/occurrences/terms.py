@@ -24,8 +24,8 @@ DEPTH = 5  # the maximum nesting depth of lists and maps
 # These describe the process or the request, or are indexed in another way.
 _NOT_ATTACHED = frozenset(
     """
-    arch attributes browser ci command cwd env extra frames_left_out host implementation library logged packages pid
-    platform python request runtime sender span tags thread trace transaction transaction_source
+    arch attributes browser ci command cwd env extra frames_left_out host implementation library logged other_stacks
+    packages pid platform python request runtime sender span tags thread trace transaction transaction_source
     """.split()  # noqa: SIM905
 )
 

@@ -121,13 +121,13 @@ def detail_text(detail: Detail) -> str:
         record = msgspec.convert(detail.records[0], ErrorRecord)
         lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
         heading = [paint(_EXAMPLE, BOLD)] if detail.occurrences.rows and not detail.opened else []
-        parts.append("\n".join([*heading, *map(safe, lines)]))
+        parts.append("\n".join([*heading, *(line and safe(line) for line in lines)]))
         if shortages := describe_shortages(record):
             parts.append(textwrap.fill(shortages, LINE))
         if advice := advise(record):
             parts.append(textwrap.fill(advice, LINE, break_on_hyphens=False))
         if record.logs:
-            logs = map(safe, record.logs[-LOG_LINES:])
+            logs = (line and safe(line) for line in record.logs[-LOG_LINES:])
             parts.append("\n".join([paint("Log", BOLD), *logs]))
         # as literals, because a process id is not a count
         context = list_context(record)

@@ -55,7 +55,7 @@ from aggregator.issues.text.gap import NO_TRACE
 from aggregator.issues.text.provenance_text import describe_changes, link_line
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release, restore_release
 from aggregator.records.facts import describe_shortages, list_facts
-from aggregator.records.hangs import describe_other_stacks, is_hang, without_other_stacks
+from aggregator.records.hangs import describe_other_stacks, without_other_stacks
 from aggregator.records.languages import language_of
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
@@ -392,7 +392,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         *describe_fault(bundle, record),
-        settings.describe_cause(record) if record and not (is_fault or is_hang(record)) else "",
+        settings.describe_cause(record) if record and not is_fault else "",
         _origin(bundle, record, url),
         describe_changes(bundle.provenance, url),
         describe_outage(bundle),

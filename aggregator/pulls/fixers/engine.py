@@ -18,6 +18,7 @@ from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.checks.crash import list_crashes
 from aggregator.pulls.failed_job import describe_job, find_program_errors
 from aggregator.pulls.fix import Fix, Reported, find_files
+from aggregator.records.hangs import describe_other_stacks
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import request_and_task
 from aggregator.redact import REDACTED, redact_strictly
@@ -206,6 +207,8 @@ def _describe_record(record: ErrorRecord) -> dict[str, Any]:
         "exceptions": exceptions,
         "logs": "\n".join(record.logs[-LOG_LINES:])[-_LOG_CHARS:].splitlines(),
     }
+    if others := describe_other_stacks(record):
+        error["other_threads_and_tasks"] = others.splitlines()
     if facts := read_facts(record):
         error = {"failed_ci_job": describe_job(record, facts), **error}
     return error

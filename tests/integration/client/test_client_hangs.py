@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from aggregator.client.hang import read_limit
+from aggregator.pulls.fixers.engine import describe
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import trace
 from aggregator.signature import sign
@@ -91,6 +92,7 @@ def test_a_deadlock_is_a_critical_error_that_shows_who_holds_the_lock(play):
     assert (sign(hang).title, hang.severity) == ("Hang: no progress in program.next_batch", "critical")
     assert (hang.context["thread"], hang.context["limit"]) == ("training", "0.5s")
     assert "in refill\n  queue.py" in trace(hang).partition("\nprefetch:\n")[2]
+    assert "in refill" in describe(hang, ("pytest",)), "the coding agent sees the other threads"
     assert finish(find_cause(hang)).hash == "", "a hang joins no outage"
 
 

@@ -46,6 +46,7 @@ class World:
         self._program("python3", f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
         self._program("nc", f"#!{sys.executable}\n{NETCAT}")
         self._program("backup.sh", "#!/bin/sh\necho no space left >&2\nexit 3\n", path)
+        self._program("train.sh", "#!/bin/sh\necho step 1\n", path)
         self.environment = {
             "PATH": f"{self.programs}:{os.environ['PATH']}",
             "HOME": str(path),

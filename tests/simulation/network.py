@@ -106,6 +106,9 @@ class VirtualNetwork:
             and wires.connected(there, here)
         ]
 
+    def round_trip(self, _peer: str) -> float:
+        return self._wires.weather.fastest + self._wires.weather.slowest
+
     async def disconnect(self, _peer: str) -> None: ...
 
     async def flush(self) -> None: ...

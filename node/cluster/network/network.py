@@ -12,6 +12,7 @@ fails, everything below this file is built anew.
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import Any, cast
 
 import structlog
 import trio
@@ -177,6 +178,11 @@ class Network:
             raise NetworkError("the network is down")
         most = MAX_PAYLOAD if self._links.is_member(peer) else STRANGER_PAYLOAD
         return await self._questions.ask(self.stack.host, peer, protocol, payload, deadline, most)
+
+    def round_trip(self, peer: str) -> float:
+        """The seconds to a neighbour and back, or 0 if they are unknown. Yamux measures them twice a minute."""
+        connections = self._links.connections_of(peer)
+        return max((cast("Any", each.muxed_conn).rtt() for each in connections), default=0.0)
 
     def peers(self) -> list[PeerLink]:
         return self._links.all()

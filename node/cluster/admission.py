@@ -22,6 +22,7 @@ from aggregator.cluster.membership import Member, Roster, decode_member
 from node.cluster import NetworkError
 from node.cluster.fleet_file import FleetFile
 from node.cluster.join import (
+    ASK_SECONDS,
     RETRIES,
     TEST_SECONDS,
     UNPROVED,
@@ -124,7 +125,7 @@ async def ask_members(
     unproved = set[str]() if strangers is None else strangers
 
     async def ask(address: str, protocol: str, question: bytes) -> bytes:
-        dial = psk_of(token), node.private_bytes(), TEST_SECONDS
+        dial = psk_of(token), node.private_bytes(), ASK_SECONDS
         if split_peer(address):  # the fleet key has signed this peer id
             return await ask_address(address, *dial, protocol, question)
         found, peer = await find_node(address, *dial)

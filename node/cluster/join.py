@@ -48,6 +48,7 @@ SEED_BYTES = 32
 # seconds that the first node's own invitation lasts, in case its clock is set back
 OWN_INVITATION = 3_600.0
 TEST_SECONDS = 10.0  # for one address; all are tested at once
+ASK_SECONDS = 20.0  # A question to an address that passed the test takes ten round trips.
 RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
 UNPROVED = "has not proved that it is a full node of this fleet"
 

@@ -20,16 +20,26 @@ def explain_failure(error: BaseException, address: str, *, listens: bool = False
     def find(*kinds: type[BaseException]) -> BaseException | None:
         return next((cause for cause in causes if isinstance(cause, kinds)), None)
 
-    # by name, because a light node does not load the library
-    if any(type(cause).__name__ == "PeerIDMismatchesPubkey" for cause in causes):
+    # The library's errors are compared by name, because a light node does not load the library.
+    names = {type(cause).__name__ for cause in causes}
+    if "PeerIDMismatchesPubkey" in names:
         return explain_other_peer(address)
     if find(ConnectionRefusedError):
         return f"connection refused: nothing is listening at {address}"
-    if not listens and not find(ConnectionResetError, BrokenPipeError):
-        if failure := find(OSError):
-            return f"{address} cannot be reached: {failure}"
-        if find(trio.TooSlowError):
-            return f"no answer from {address} in time; the cause may be a firewall, {_MAYBE}"
+    if find(trio.TooSlowError):  # A node with a different network key hangs up at once.
+        obstacle = "another program on that port" if listens else "a firewall"
+        return (
+            f"no answer from {address}: the connection timed out; "
+            f"the cause may be {obstacle}, a slow network, or a machine that is down or overloaded"
+        )
+    if "MuxerUpgradeFailure" in names:  # This is the last step, after both sides have shown their keys.
+        return (
+            f"{address} accepted the network key, but ended the handshake, which may have timed out there; "
+            "if the network is slow, upgrade that node"
+        )
+    is_connected = listens or find(ConnectionResetError, BrokenPipeError)
+    if not is_connected and (failure := find(OSError)):
+        return f"{address} cannot be reached: {failure}"
     return f"{address}: {FOREIGN}: the cause may be {_MAYBE}"
 
 

@@ -41,6 +41,7 @@ from node.config.values import host_and_port
 TOPIC = "error-aggregator/1"
 DEGREE_HIGH = 128  # more than there are links: a pruned neighbour would get neither messages nor hints
 CLOSE_SECONDS = 2.0
+HANDSHAKE_SECONDS = 10.0  # The listener needs four round trips after the caller has shown the key.
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,8 +173,8 @@ def _connection_config(settings: NetworkSettings) -> ConnectionConfig:
         min_connections=0,
         max_connections_per_peer=CONNECTIONS_PER_PEER,
         dial_timeout=3,
-        inbound_upgrade_timeout=3,
-        outbound_upgrade_timeout=3,
+        inbound_upgrade_timeout=HANDSHAKE_SECONDS,
+        outbound_upgrade_timeout=HANDSHAKE_SECONDS,
         inbound_stream_protocol_negotiation_timeout=5,
         outbound_stream_protocol_negotiation_timeout=5,
         # The only thing that notices a peer which is frozen or whose machine is gone.

@@ -1,7 +1,7 @@
 """Visits to a node without a running network.
 
-A wrong private network key looks like an unreachable peer: both sides wait for bytes that make sense. So a visit first
-finds out whether anything listens there at all.
+The library's errors do not tell an unreachable machine from a failed handshake. So a visit first finds out whether
+anything listens there at all.
 """
 
 from pathlib import Path
@@ -11,6 +11,7 @@ import trio
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
+from node.cluster.join import ASK_SECONDS
 from node.cluster.network import discovery
 from node.cluster.network.addressbook import BOOK_NAME, AddressBook
 from node.cluster.network.call import find_node
@@ -43,7 +44,7 @@ async def copy_address_book(multiaddr: str, psk: str, key: bytes, directory: Pat
     """Store the peers that a member knows, if it answers. That member may be gone before this node first runs."""
     question = msgspec.json.encode(discovery.Addresses([]))
     try:
-        answer = await ask_address(multiaddr, psk, key, discovery.DEADLINE, discovery.PROTOCOL, question)
+        answer = await ask_address(multiaddr, psk, key, ASK_SECONDS, discovery.PROTOCOL, question)
         peers = msgspec.json.decode(answer, type=discovery.Addresses).peers
     except (NetworkError, msgspec.DecodeError):
         return

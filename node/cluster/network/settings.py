@@ -38,8 +38,8 @@ class NetworkSettings:
     message_buffer: int = 1024
     # How long `publish` waits for slow neighbours before it sends anyway.
     publish_deadline: float = 2.0
-    # How long one dial may take. The pause after it grows from the first to the longest.
-    dial_deadline: float = 5.0
+    # How long one dial may take; it needs six round trips. The pause after it grows from the first to the longest.
+    dial_deadline: float = 10.0
     redial_first: float = 0.5
     redial_longest: float = 10.0
     # How often neighbours tell each other addresses, repeat subscriptions, and exchange one link for another.

@@ -24,7 +24,7 @@ from node.ops.doctor.machine import check_key as check_key
 CLOCK_OFF = 60.0  # seconds; GitHub refuses tokens of an app whose clock is a minute wrong
 LARGE = 200  # members; a fleet works well up to about this size
 TESTED = 4  # addresses that are tried at most
-TEST_SECONDS = 5.0  # for one address
+TEST_SECONDS = 10.0  # The test of one address takes seven round trips.
 ROTATE = "on the first machine: aggregator rotate-key. An hour later, create new invitations"
 SURPLUS = "if it is yours, let it join again with a new invitation; if not: aggregator ban {}"
 SET_SEEDS = "set network.seeds to the address of a running machine"

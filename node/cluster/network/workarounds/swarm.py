@@ -119,6 +119,8 @@ class GuardedSwarm(Swarm):
             self._statistics.rejected[KEY_NOT_SHOWN] += 1  # without a warning
         except MuxerUpgradeFailure:
             pass  # the caller knew only a name, and wanted to learn the peer id
+        except trio.TooSlowError:
+            self._statistics.reject(KEY_NOT_SHOWN, f"{caller.get_remote_address()} timed out")
         except Exception as error:
             self._statistics.reject(KEY_NOT_SHOWN, describe(error))
         else:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any, cast
 
+import trio
 from libp2p.abc import IRawConnection
 from libp2p.custom_types import THandler
 from libp2p.io.abc import ReadWriteCloser
@@ -17,6 +18,8 @@ from libp2p.network.swarm import Swarm
 from libp2p.transport.tcp.tcp import TCP, TCPListener
 from multiaddr import Multiaddr
 
+CONNECT_SECONDS = 5.0  # The library ignores its `dial_timeout` when it dials a given address.
+
 
 class KnownTcp(TCP):
     def __init__(self) -> None:
@@ -24,7 +27,8 @@ class KnownTcp(TCP):
         self._open: list[TrioTCPStream] = []
 
     async def dial(self, maddr: Multiaddr) -> IRawConnection:
-        connection = await super().dial(maddr)
+        with trio.fail_after(CONNECT_SECONDS):
+            connection = await super().dial(maddr)
         if isinstance(connection, RawConnection):
             self._remember(connection.stream)
         return connection

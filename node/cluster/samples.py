@@ -2,6 +2,7 @@
 
 A node copies each new sample to two neighbours, as soon as it has any. It prefers the oldest members, because they are
 the most likely to stay. They keep the last one of each source, and all others fetch it in time (see `sample_fetcher`).
+Each copy takes a round trip, whereas neighbours fetch in batches. So a node with a backlog asks what is still lacking.
 
 A reader cannot wait for that. It asks its neighbours, and then the whole fleet: each node passes a search on once.
 Samples are redacted where they are made.
@@ -10,7 +11,8 @@ Samples are redacted where they are made.
 import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from itertools import zip_longest
+from functools import partial
+from itertools import islice, zip_longest
 from typing import Any
 
 import msgspec
@@ -21,7 +23,7 @@ from aggregator.counts.tally import Key
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from node.cluster.network import Network
 from node.store import Connection, Store, StoreError
-from node.store.copies import Copy, find_named, name_source, put_copies, read_source
+from node.store.copies import Copy, find_named, find_sources, name_source, put_copies, read_source
 from node.store.cutoffs import is_erased
 from node.store.store import Sample, find_sample, read_sample
 
@@ -35,6 +37,8 @@ FIRST_PAUSE, LONGEST_PAUSE = 5.0, 3600.0
 COPIES = 2
 QUEUE = 20_000  # ids of samples that wait to be copied; further ones have no copy
 OFFERED = 2_000  # ids in one offer
+BACKLOG_OFFERED = 500  # ids in one offer of a backlog
+OFFER_EVERY = 1.0  # seconds of copying until the backlog is offered
 STORM = 256  # waiting samples above which copying pauses, so that counting comes first
 PAUSE = 0.02  # seconds after each copy in a storm
 RETRY = 0.5  # seconds until the next try if no neighbour took a sample
@@ -101,17 +105,38 @@ class SampleExchange:
 
     async def run(self) -> None:
         """Until cancelled. The newest sample goes first: it may be the last error of this machine."""
+        copying = 0.0  # seconds since the queue was empty or offered
         while True:
             if not self.waiting:
-                self._added = trio.Event()
+                self._added, copying = trio.Event(), 0.0
                 await self._added.wait()
-            name = next(reversed(self.waiting))
+            name, began = next(reversed(self.waiting)), trio.current_time()
             keepers = self.find_keepers()[:COPIES]
             if keepers and await self._copy(name, keepers):
                 del self.waiting[name]
                 await trio.sleep(PAUSE if len(self.waiting) > STORM else 0)
+                copying += trio.current_time() - began
             else:
                 await trio.sleep(RETRY)
+            if copying >= OFFER_EVERY:
+                copying = 0.0
+                with suppress(StoreError):  # `status` shows it
+                    await self._shorten_backlog()
+
+    async def _shorten_backlog(self) -> None:
+        """Drop the waiting samples whose source the best keeper has, until it lacks most of an offer."""
+        while self.waiting and (keepers := self.find_keepers()):
+            oldest = list(islice(self.waiting, BACKLOG_OFFERED))
+            sources = await self._store.read(partial(find_sources, ids=oldest))
+            offer = OfferSamples(list(sources), list(map(name_source, sources.values())))
+            lacking = await self._ask_lacking(keepers[0], offer)
+            if lacking is None:
+                return
+            held = set(oldest).difference(lacking)
+            for name in held:
+                del self.waiting[name]
+            if len(held) < BACKLOG_OFFERED / 2:
+                return
 
     async def offer(
         self, sources: Mapping[str, Key] | Sequence[str] = (), *, ids: Sequence[str] = ()
@@ -121,11 +146,16 @@ class SampleExchange:
         if not ids or not keepers:
             return
         names = [name_source(sources[each]) for each in ids] if isinstance(sources, Mapping) else []
-        answer = await self._ask(keepers[0], OfferSamples(ids, names))
-        with suppress(msgspec.DecodeError):
-            for name in msgspec.msgpack.decode(answer or b"", type=list[str]):
-                if not await self._copy(name, keepers):
-                    return
+        for name in await self._ask_lacking(keepers[0], OfferSamples(ids, names)) or ():
+            if not await self._copy(name, keepers):
+                return
+
+    async def _ask_lacking(self, peer: str, offer: OfferSamples) -> list[str] | None:
+        """The ids that the peer wants, or None if it gives no readable answer."""
+        try:
+            return msgspec.msgpack.decode(await self._ask(peer, offer) or b"", type=list[str])
+        except msgspec.DecodeError:
+            return None
 
     async def _copy(self, name: str, keepers: Sequence[str]) -> bool:
         """Whether one of the keepers took the sample, or it needs no copy because a newer one replaced it."""

@@ -104,6 +104,14 @@ def list_sources(db: Connection, day: int) -> list[tuple[Key, str, str]]:
     return [(row[:3], row[3], row[4]) for row in db.execute(query, (day,))]
 
 
+def find_sources(db: Connection, ids: Sequence[str]) -> dict[str, Key]:
+    """The source of each of these samples that is still stored, by id."""
+    query = (
+        "SELECT id, signature, service, user FROM samples WHERE id IN (SELECT value FROM json_each(?))"
+    )
+    return {row[0]: row[1:] for row in db.execute(query, (json.dumps(ids),))}
+
+
 def measure_copies(db: Connection) -> int:
     """Bytes."""
     query = "SELECT sum(length(record) + ?) FROM samples INDEXED BY copies WHERE is_copy"

@@ -59,6 +59,7 @@ class Host:
     def __init__(self, peer):
         self.peer, self.links, self.work = peer, {}, Counter()
         self.ledger, self.history = Counted(), Counted()
+        self.round_trip = 0.01
         self.db = MemoryDatabase()
         self.db.executescript(SCHEMA)
         self.retention = SimpleNamespace(samples=30 * DAY, size=2**30)
@@ -92,7 +93,7 @@ class Host:
         self.work["requests"] += 1
         other = self.links[peer]
         with trio.move_on_after(deadline):
-            await trio.sleep(0.01)
+            await trio.sleep(self.round_trip)
             answer = await other.handlers[protocol](self.peer, payload)
             assert len(answer) <= 2**20
             return answer
@@ -341,6 +342,31 @@ async def test_node_that_stops_passes_on_only_sources_that_the_keeper_lacks(new,
     assert keeper.ids() == {"held", "lacking"}
     await host.exchange.offer(ids=["same source"])  # as 0.2.0 called it
     assert "same source" in keeper.ids()
+
+
+@pytest.mark.long
+async def test_backlog_that_a_far_keeper_has_fetched_is_not_copied_one_by_one(new, autojump_clock):
+    host = new(keeper := new())
+    host.round_trip = keeper.round_trip = 0.3
+    host.exchange.add([host.make(str(number), number) for number in range(1_200)])
+    for number in range(3, 1_200):  # The keeper does not fetch the first three by itself.
+        keeper.ledger.add(number)
+    await trio.sleep(10)
+    assert (host.exchange.waiting, keeper.ids()) == ({}, host.ids())
+    assert host.work["requests"] < 30
+
+
+async def test_keeper_that_answers_no_offer_gets_the_whole_backlog(new, autojump_clock):
+    async def refuse_offers(peer, request):
+        if msgspec.msgpack.decode(request)["type"] == "offer":
+            raise OSError("no answer")
+        return await keeper.exchange.handle(peer, request)
+
+    host = new(keeper := new())
+    host.round_trip, keeper.handlers[samples.PROTOCOL] = 0.3, refuse_offers
+    host.exchange.add([host.make(str(number), number) for number in range(20)])
+    await trio.sleep(MINUTE)
+    assert keeper.ids() == host.ids()
 
 
 async def test_questions_of_older_nodes_are_answered(new, autojump_clock):

@@ -110,6 +110,10 @@ def _remove(db: Connection, condition: str, value: object) -> None:
             db.execute(f"DELETE FROM {table} WHERE id = ?", (id,))
 
 
+def has_unsent(db: Connection) -> bool:
+    return db.execute("SELECT 1 FROM unsent LIMIT 1").fetchone() is not None
+
+
 def take_unsent(db: Connection, most: int, size: int) -> list[Occurrence]:
     """The newest ones, within `size` bytes. From now on they count as sent."""
     query = """SELECT heading, tags, terms, body FROM unsent JOIN occurrences USING (id) JOIN bodies USING (id)

@@ -108,6 +108,13 @@ class OccurrenceStore:
         """Raises `StoreError`."""
         return await self._use(partial(occurrence_file.find, question=question)) or Findings()
 
+    async def has_unsent(self) -> bool:
+        """False if the file cannot be read."""
+        try:
+            return bool(await self._use(occurrence_file.has_unsent))
+        except StoreError:
+            return False
+
     async def take_unsent(self, most: int, size: int) -> list[Occurrence]:
         """Raises `StoreError`."""
         return await self._use(partial(occurrence_file.take_unsent, most=most, size=size)) or []

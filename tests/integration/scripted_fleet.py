@@ -47,6 +47,7 @@ class FullNode:
         self.address = f"/ip4/127.0.0.1/tcp/{number + 1}/p2p/{self.identity.peer}"
         self.path = [vouch(ask_to_join(self.identity.peer, light=False), FLEET_KEY, 0.0, FLEET.sign)]
         self.key = KEY
+        self.round_trip = 0.0  # seconds; a connection takes three
         self.fault = ""  # down; dead: no handshake; frozen: no answer to pages; stalls: none to samples
         self.declines: LightAnswer | None = None
         self.refuses: Reason | None = None
@@ -91,7 +92,7 @@ class ScriptedCall:
         self.peer, self._node, self._length = node.identity.peer, node, length
 
     async def ask(self, data, deadline):
-        await trio.sleep(LATENCY)
+        await trio.sleep(LATENCY + self._node.round_trip)
         request, node = messages.read_request(data), self._node
         assert request is not None
         if not isinstance(request, Deliver):
@@ -191,7 +192,7 @@ class ScriptedFleet:
         self.dialled.append(trio.current_time())
         node = self.hosts[address]
         hangs = node.fault == "dead" or psk != node.key.psk
-        await trio.sleep(seconds if hangs else LATENCY)
+        await trio.sleep(seconds if hangs else LATENCY + 3 * node.round_trip)
         if hangs or node.fault == "down":
             raise NetworkError(f"cannot reach {node.name}")
         self.links += 1

@@ -1,4 +1,8 @@
-"""Tries the addresses of the full nodes until one call succeeds, and notes how each has answered."""
+"""Tries the addresses of the full nodes until one call succeeds, and notes how each has answered.
+
+An attempt that loses the race may lead to a dead node, or merely to a distant one. So after a success, the other
+attempts get a little time to show that their nodes answer.
+"""
 
 import math
 from collections.abc import Callable, Sequence
@@ -20,7 +24,7 @@ from node.cluster.light.conversation import Conversation, Declined
 from node.cluster.light.credentials import Credentials
 from node.cluster.light.received_erasures import ReceivedErasures
 from node.cluster.light.received_patterns import ReceivedPatterns
-from node.cluster.light.stagger import HEAD_START, Attempt, Stagger
+from node.cluster.light.stagger import Attempt, Stagger
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.context import Context
 from node.store import StoreError
@@ -31,6 +35,8 @@ log = structlog.get_logger("light")
 
 CONNECT = 8.0  # seconds
 ANSWER = 15.0
+SILENCE = 3.0  # seconds after which a node counts as not answering; connecting takes three round trips
+LOOK = 0.1  # seconds between two looks at the attempts that lost the race
 
 
 class OpenedCall(Protocol):
@@ -53,8 +59,21 @@ class Route:
     peer: str  # empty until a node answers at a DNS name
     is_open: bool = False  # the attempt runs
     is_connected: bool = False
+    is_identified: bool = False  # A full member has answered.
     silent_since: float = math.inf  # on trio's clock, while it waits for the node
     result: CallResult | None = None
+
+    @property
+    def has_succeeded(self) -> bool:
+        return self.result is not None and not self.result.has_failed
+
+    @property
+    def is_silent(self) -> bool:
+        return trio.current_time() >= self.silent_since + SILENCE
+
+    @property
+    def is_awaited(self) -> bool:
+        return self.is_open and self.silent_since < math.inf and not self.is_silent
 
 
 class CallRound:
@@ -72,6 +91,8 @@ class CallRound:
         self.result = CallResult.UNREACHABLE
         self.trouble: CallTrouble | None = None
         self.repeat_pause = 0  # This is the value of the last receipt of a successful call.
+        self.has_handed_over = False  # A full node has as many occurrences as it allows.
+        self._is_hurried = self._is_won = False
         self._context, self._credentials, self._state = context, credentials, state
         self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
         self._erasures: ReceivedErasures | None = None
@@ -86,8 +107,11 @@ class CallRound:
         addresses: Sequence[str],
         erasures: ReceivedErasures | None = None,
         occurrences: OccurrenceStore | None = None,
+        *,
+        is_hurried: bool = False,
     ) -> None:
-        self._erasures, self._occurrences = erasures, occurrences
+        """A hurried round does not wait for the attempts that lost the race."""
+        self._erasures, self._occurrences, self._is_hurried = erasures, occurrences, is_hurried
         self._routes = [
             Route(address, key, peer_in(address)) for key in self._keys for address in addresses
         ]
@@ -108,7 +132,7 @@ class CallRound:
         )
 
     async def _attempt(self, route: Route) -> bool:
-        if self._is_taken(route.peer):
+        if self._is_won or self._is_taken(route.peer):
             return False
         address, private_key = route.address, self._credentials.identity.private_bytes()
         route.is_open, route.result, route.silent_since = True, None, trio.current_time()
@@ -130,7 +154,15 @@ class CallRound:
         except StoreError as error:
             self.trouble = CallTrouble("this machine's database cannot be read", str(error))
         route.is_open = route.is_connected = False
-        return not self.result.has_failed
+        if route.has_succeeded:
+            self._is_won = True
+            await self._wait_for_others(route.key)
+        return route.has_succeeded
+
+    async def _wait_for_others(self, key: NetworkKey) -> None:
+        with trio.move_on_after(0 if self._is_hurried else SILENCE):
+            while any(each.is_awaited for each in self._routes if each.key == key):  # noqa: ASYNC110
+                await trio.sleep(LOOK)
 
     async def _converse(self, call: OpenedCall, route: Route) -> None:
         async def ask(request: bytes) -> bytes:
@@ -148,11 +180,14 @@ class CallRound:
             self._context, self._credentials, self._state, self._patterns, call.peer, ask
         )
         await conversation.identify()
+        route.is_identified = True
         await self._stagger.take_turn()
+        if self._is_won:
+            return
         self.result = route.result = await conversation.deliver(self._check_ins, self._erasures)
         self.trouble, self.repeat_pause = conversation.trouble, conversation.repeat_pause
         if self._occurrences and self.result is CallResult.DONE:
-            await conversation.hand_over(self._occurrences)
+            self.has_handed_over = await conversation.hand_over(self._occurrences)
 
     def _note_contacts(self) -> None:
         """Only the right key tells something about an address."""
@@ -160,8 +195,8 @@ class CallRound:
         answered = [each for each in self._routes if each.result not in (None, CallResult.UNREACHABLE)]
         key = answered[0].key if answered else self._keys[0]
         for each in self._routes:
-            is_late = trio.current_time() >= each.silent_since + HEAD_START
-            if each.result and not each.result.has_failed:
+            has_only_lost = each.is_identified and not each.result and each.silent_since == math.inf
+            if each.has_succeeded or has_only_lost:
                 contacts.on_answer(each.address, each.peer, each.key)
-            elif each.key == key and (each.result or is_late):
+            elif each.key == key and (each.result or each.is_silent):
                 contacts.on_failure(each.address, now, has_answered=each in answered)

@@ -112,12 +112,14 @@ class Conversation:
             if pages and trio.current_time() > end and not deliveries.pages[due[0]].refusal:
                 return CallResult.UNFINISHED
 
-    async def hand_over(self, store: OccurrenceStore) -> None:
-        """Call it after `deliver`. It raises nothing. If the request fails, its occurrences stay only here."""
+    async def hand_over(self, store: OccurrenceStore) -> bool:
+        """Call it after `deliver`. It raises nothing. False: the request failed, and its occurrences stay only here."""
         most = min(self._allowed, OCCURRENCES_SENT)
         with contextlib.suppress(Declined, BadAnswer, NetworkError, StoreError):
             if most > 0 and (chosen := await store.take_unsent(most, REQUEST_BYTES)):
                 await self._send(occurrences=chosen)
+            return True
+        return False
 
     async def _join(self) -> None:
         """It brings no pages. Otherwise a lost answer would leave the fleet with a proof that this node lacks."""

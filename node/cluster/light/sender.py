@@ -75,6 +75,8 @@ class LightSender:
         self.patterns = ReceivedPatterns(context.store, file.id)  # for ingest
         self._erasures: ReceivedErasures | None = None
         self._occurrences: OccurrenceStore | None = None
+        self._owes_occurrences = False  # No call has offered the occurrences of the latest counts.
+        self._is_stopping = False
         self._erased: set[str] = set()  # signatures that have had no sample since the last order
         self.check_ins = WaitingCheckIns(context.store, lambda: self._on_new_errors({}))
         self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
@@ -104,7 +106,7 @@ class LightSender:
         eraser.on_deleted(self._on_erased)
 
     def hand_over(self, occurrences: OccurrenceStore) -> None:
-        """They go with the calls that counts need, and cause none."""
+        """They go with the calls that counts need, and cause a call only at a stop."""
         self._occurrences = occurrences
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -130,7 +132,12 @@ class LightSender:
         deliveries = self._deliveries
         if not self._is_enabled:
             return
+        self._is_stopping = True
+        if not (self._occurrences and await self._occurrences.has_unsent()):
+            self._owes_occurrences = False
         with trio.move_on_at(deadline):
+            if self._owes_occurrences and not deliveries.has_unsent_errors():
+                await self._call()  # The stop has interrupted a call after its counts.
             while deliveries.has_unsent_errors() or self.check_ins.is_pressing:
                 result = await self._call()
                 if result is CallResult.REJECTED:
@@ -149,9 +156,18 @@ class LightSender:
                 ):
                     with trio.move_on_after(LAST_TRY):
                         await self._call()
-        if waiting := deliveries.count_waiting():
-            reason, _ = self.status().trouble or ("the time ran out", "")
+        self._log_undelivered()
+
+    def _log_undelivered(self) -> None:
+        reason, _ = self.status().trouble or ("the time ran out", "")
+        if waiting := self._deliveries.count_waiting():
             log.warning("stopping with errors that no full node has", occurrences=waiting, reason=reason)
+        elif self._deliveries.has_unsent_errors() or self._owes_occurrences:
+            log.warning(
+                "stopping with stack traces or occurrences that no full node has confirmed",
+                detail="the counts were delivered",
+                reason=reason,
+            )
         if self.check_ins:
             log.warning("stopping with check-ins that no full node has", jobs=len(self.check_ins))
 
@@ -180,6 +196,7 @@ class LightSender:
     # Commits
 
     def _on_pages(self, keys: Sequence[PageKey]) -> None:
+        self._owes_occurrences = True
         for page, tallies in filter(None, map(self._ledger.cache.content, keys)):
             self._deliveries.on_page(page, tallies)
             if self._repeats.has_news(page.key.window, tallies):
@@ -225,12 +242,17 @@ class LightSender:
                 self._open_call,
                 self.check_ins,
             )
+            owed, self._owes_occurrences = self._owes_occurrences, False
             try:
                 addresses = self._contacts.order(self._deliveries.find_holders(), now, self._chance)
                 await attempts.run(
-                    self.check_ins.order(addresses, self._contacts), self._erasures, self._occurrences
+                    self.check_ins.order(addresses, self._contacts),
+                    self._erasures,
+                    self._occurrences,
+                    is_hurried=self._is_stopping,
                 )
             finally:
+                self._owes_occurrences |= owed and not attempts.has_handed_over
                 self._trouble = attempts.trouble
                 self._plan_next_call(attempts.result, attempts.repeat_pause)
                 with trio.CancelScope(shield=True):

@@ -23,6 +23,7 @@ from aggregator.redact import hide_multiline
 TICKS_PER_LIMIT = 50
 SHORTEST_TICK, LONGEST_TICK = 0.05, 5.0  # seconds
 MAX_PROCESSES = 1_000
+LAUNCHERS = ("accelerate", "conda", "deepspeed", "mpiexec", "mpirun", "poetry", "srun", "torchrun", "uv")
 
 
 def watch_silence(
@@ -54,6 +55,7 @@ class Silence:
         self._name, self._service = name_command(
             arguments, service or read_variable("AGGREGATOR_SERVICE")
         )
+        self._name = _find_script(self._name, arguments)
         self._has_warned = False
         self._silent_seconds = 0.0
         self._latest_output = OUTPUT
@@ -115,6 +117,12 @@ class Silence:
         earlier, latest = (hide_multiline(self._relay.tails[output].lines()) for output in order)
         share_of_latest = count - min(len(earlier), count // 2)
         return [remove_locals(line) for line in [*earlier, *latest[-share_of_latest:]][-count:]]
+
+
+def _find_script(program: str, arguments: Sequence[str]) -> str:
+    """Return `train.py` for a launcher, as in `torchrun --nproc-per-node 4 train.py`, and otherwise `program`."""
+    scripts = (each for each in arguments if each.endswith((".py", ".sh")) and os.path.isfile(each))
+    return os.path.basename(next(scripts, program)) if program in LAUNCHERS else program
 
 
 def _list_processes(pid: int) -> list[int]:

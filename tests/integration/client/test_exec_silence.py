@@ -29,9 +29,9 @@ def start(tmp_path):
     """Start a script under `exec`. A script that reads its input hangs until the test writes a line."""
     processes = []
 
-    def start(text, *options, name="train.sh", **outputs):
+    def start(text, *options, name="train.sh", launcher="sh", **outputs):
         (tmp_path / name).write_text(text)
-        interpreter = sys.executable if name.endswith(".py") else "sh"
+        interpreter = sys.executable if name.endswith(".py") else launcher
         command = [
             sys.executable,
             "-m",
@@ -93,6 +93,12 @@ def test_the_name_has_the_script_but_neither_the_limit_nor_the_lines(node, start
         names.append(sign(msgspec.convert(wait_for_hang_after(node, limit)[0], ErrorRecord)).name)
         process.communicate("\n", timeout=SECONDS)
     assert names[0] == names[1] != names[2]
+
+
+def test_a_hang_names_the_script_that_a_launcher_runs(node, start, tmp_path):
+    (tmp_path / "srun").symlink_to("/bin/sh")
+    start("echo ready; read a", "0.2s", "--service", "vision", launcher="./srun")
+    assert wait_for_hang_after(node, "ready")[0]["message"] == "no output from train.sh (vision)"
 
 
 def test_python_prints_at_once_and_a_call_that_holds_the_gil_is_found(node, start):

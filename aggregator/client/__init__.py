@@ -17,12 +17,14 @@ It never raises into the program, waits only within a small budget, uses bounded
 Running programs load these files after an upgrade, so they never move. Each topic begins with its first file:
 
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
-- hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored, killed_tasks
+- hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored,
+  killed_tasks
 - from exception to record: capture, own_code, log_fields, queue, build
 - facts about the machine and the packages: machine, disks, packages
 - hangs: progress, watchdog, stacks, awaits, hang_report, hang; for `exec`: silence
 - delivery: worker, sender, handover, outbox, spool, transport, connection
-- `aggregator exec`: exec, relay, job, ending, slurm_job, python_names, reported, shown; for schedules: check_in, time_zone
+- `aggregator exec`: exec, relay, job, ending, slurm_job, python_names, reported, shown
+- `exec` with a schedule: check_in, time_zone
 - `exec` in a unit: main_process, notify_relay, witness, cgroup
 - `aggregator follow`: follow, folding, excerpt, dry_run, journal_tail, cursor
 - failed units: unit_watcher, unit_choice, unit_runs, failed_unit, journal, once

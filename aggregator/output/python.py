@@ -86,7 +86,7 @@ class _Chain:
         self._place: Frame | None = None  # without its source line, which follows it
         self._lines: list[str] = []
         self._is_quoted = False  # the message is the traceback of another process
-        self._worker_lines = 0  # of the message, up to the last frame of a Ray worker
+        self._worker_lines = 0  # So many lines of the message precede a Ray worker's last frame.
 
     def read(self, line: str) -> bool:
         """Returns False if the line does not belong to the traceback any more."""

@@ -11,7 +11,7 @@ class End(Enum):
     MEMORY = "ran out of memory"
     TIME_LIMIT = "reached its time limit"
     NODE_FAILURE = "lost a node"
-    CANCELLED = "was cancelled"  # by a person, by a preemption, or because a task has failed
+    CANCELLED = "was cancelled"  # The reason is a person, a preemption or a failed task.
     CRASH = "crashed"
     EXIT = "failed"
     CLEAN_UP = "was stopped"  # Such a line follows another end, and explains nothing.
@@ -24,9 +24,9 @@ BY_SLURM = "it was killed by Slurm"
 class Notice(NamedTuple):
     end: End
     job: str
-    step: str  # empty if the line is about the whole job or its batch script
-    tasks: str  # with their node, as in `gpu-7: tasks 0-3`
-    signal: str  # as in `Bus error`
+    step: str  # It is empty if the line is about the whole job or its batch script.
+    tasks: str  # The text includes their node, as in `gpu-7: tasks 0-3`.
+    signal: str  # This is the description of a signal, such as `Bus error`.
 
     @property
     def is_own_crash(self) -> bool:

@@ -12,8 +12,8 @@ from aggregator.output.launchers import follows_kill
 from aggregator.output.slurm import BY_SLURM, KILLS, End, Notice, read_notice
 from aggregator.output.wrappers import is_one_program
 
-NEAR_LINES = 200  # between two lines about one end
-NEAR_ROUNDS = 120  # about seconds; Slurm lets some time pass between SIGTERM and SIGKILL
+NEAR_LINES = 200  # At most so many lines lie between two lines about one end.
+NEAR_ROUNDS = 120  # A round takes about a second, and Slurm waits between SIGTERM and SIGKILL.
 ENDINGS = 64  # Beyond this many, the oldest ending is forgotten.
 
 

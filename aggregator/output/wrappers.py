@@ -61,7 +61,7 @@ _FORMS = {
     "torch": r"(?P<source>\[rank\d{1,6}\]): ?",
     "torchrun": r"(?P<source>\[default\d{1,6}\]):" + _ODD_SPACE,
     "mpi": r"(?P<source>\[\d{1,6},\d{1,6}\]<std(?:err|out)>):" + _ODD_SPACE,
-    # also vLLM
+    # vLLM uses the same prefix as Ray.
     "ray": rf"(?P<source>\([\w.]{{1,99}}+(?: rank=\d{{1,6}})? pid=[^)]{{1,99}}+\)){_END}",
     "buildkit": rf"(?P<source>#\d{{1,4}}) \d{{1,6}}\.\d{{1,3}}{_END}",
     "turborepo": rf"(?P<source>{_NO_LEVEL}[@a-z][\w/.\-]{{0,99}}+:{_TASK}):{_END}",

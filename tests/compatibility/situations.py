@@ -133,7 +133,7 @@ TASKS = (
         "Celery loses a process",
         "celery_app.py prefork die",
         serves=True,
-        note="sentry-sdk also sends the log line of the pool, twice.",
+        note="sentry-sdk also sends the log line of the pool.",
     ),
     Situation(
         "RQ",

@@ -17,6 +17,7 @@ from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, r
 from aggregator.client.job import name_command
 from aggregator.client.relay import ERRORS, OUTPUT, Relay
 from aggregator.client.settings import read_variable
+from aggregator.output.failure import choose_messages
 from aggregator.output.structured import remove_locals
 from aggregator.redact import hide_multiline
 
@@ -113,8 +114,9 @@ class Silence:
         """Return the ends of both outputs. The output that was written last comes last."""
         if not count:
             return []
-        order = (OUTPUT, ERRORS) if self._latest_output == ERRORS else (ERRORS, OUTPUT)
-        earlier, latest = (hide_multiline(self._relay.tails[output].lines()) for output in order)
+        errors = hide_multiline(self._relay.tails[ERRORS].lines())
+        output = choose_messages(hide_multiline(self._relay.tails[OUTPUT].lines()))
+        earlier, latest = (output, errors) if self._latest_output == ERRORS else (errors, output)
         share_of_latest = count - min(len(earlier), count // 2)
         return [remove_locals(line) for line in [*earlier, *latest[-share_of_latest:]][-count:]]
 

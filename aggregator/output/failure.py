@@ -36,6 +36,8 @@ _MESSAGE = re.compile(
     r"|npm (?:ERR!|error) \w"
     r"|\S{1,255}[\d)](?::| -) (?:fatal )?error\b|(?:Failed to|Unable to|Could not|Cannot) [^\t,;|]++$)"
 )
+# Trainers separate their figures with bars or commas, as data does.
+_TRAINING_STEP = re.compile(r"(?i)^ {0,9}\[?(?:step|epoch|iter|iteration|batch)[ :]{1,12}\d")
 _VERDICT = re.compile(r"^FAIL(?:ED|URE)?\b")
 _FIRST_COLUMN = re.compile(r"^\S++(?<![._\-]\d)(?<![._\-]\d\d) ++\| ")  # unlike `web-1 | `
 _DATA = re.compile(
@@ -98,6 +100,20 @@ def read_mixed(lines: Sequence[str]) -> Failure:
         or (reason and reason in line)
     ]
     return Failure(reason, None, logs)
+
+
+def choose_messages(output: Sequence[str]) -> list[str]:
+    """Return the lines of standard output that show what a running command has done last, without its data."""
+    lines = [line for line in output[-OUTPUT_LINES:] if line.strip()]
+    words = [line for line in lines if _TRAINING_STEP.match(line) or not _is_data(line)]
+    last_words = words[-LAST_LINES:] if len(words) == len(lines) else []
+    return [line for line in words if line in last_words or _shows_activity(line)]
+
+
+def _shows_activity(line: str) -> bool:
+    if (logged := read_log_line(line)) and logged.level:
+        return not logged.has_data
+    return bool(_TRAINING_STEP.match(line)) or is_progress(line) or says_error(line)
 
 
 def _word(ranking: Ranking) -> Reason:

@@ -108,6 +108,16 @@ def test_python_prints_at_once_and_a_call_that_holds_the_gil_is_found(node, star
     assert (hang["service"], "Summer24" in str(hang)) == ("train", False)
 
 
+@pytest.mark.parametrize("errors", [subprocess.PIPE, subprocess.STDOUT], ids=["separate", "mixed"])
+def test_the_data_of_a_stalled_dump_stays_on_its_machine(node, start, errors):
+    rows = "INSERT INTO fruit VALUES (1, quince);\\n2,quince\\n3\\tquince\\nquince jelly"
+    start(f"printf 'loading fruit\\n{rows}\\nstep 4 | loss 0.4\\n'; read a", "0.2s", stderr=errors)
+    assert wait_for_hang_after(node, "step 4 | loss 0.4")[0]["logs"] == [
+        "loading fruit",
+        "step 4 | loss 0.4",
+    ]
+
+
 def test_a_command_that_keeps_drawing_a_progress_bar_is_no_hang(node, start):
     process = start("for i in $(seq 30); do printf '\\r%s' $i >&2; sleep 0.1; done", "2s")
     process.communicate(timeout=SECONDS)

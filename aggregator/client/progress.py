@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import sys
+from typing import cast
 
 from aggregator.client import api
 from aggregator.client.capture import find_caller
@@ -30,7 +31,11 @@ def expect_progress(within: str | float | timedelta | None = None) -> Expectatio
     The report is a critical error with the stack of the waiting thread or task. The program is never interrupted.
     While an inner block runs, the outer blocks of its thread or task pause.
     """
-    return Expectation(within)
+    expectation = Expectation(within)
+    given: Any = within
+    if callable(given):  # The decorator lacks its limit, but its function must still run.
+        return cast("Any", expectation(given))
+    return expectation
 
 
 class Expectation:

@@ -369,3 +369,12 @@ def test_an_invalid_limit_or_a_disabled_library_starts_no_thread(tmp_path, limit
     done = run(tmp_path, code, AGGREGATOR_DISABLED=disabled)
     assert (done.returncode, len(done.stderr.splitlines())) == (0, warnings)
     assert done.stderr.count("program.py:5 is ignored: expected a duration") == warnings
+
+
+@pytest.mark.long
+def test_a_decorator_without_a_limit_warns_and_still_runs_its_function(tmp_path):
+    done = run(
+        tmp_path,
+        HEAD.format(options="") + "@expect_progress\ndef double(n): return 2 * n\nprint(double(4))",
+    )
+    assert (done.stdout, "is ignored: expected a duration" in done.stderr) == ("8\n", True)

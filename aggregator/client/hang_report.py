@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 MAX_OTHER_STACKS = 12
 INNERMOST_FRAMES = 3
+THREAD_STARTERS = ("Thread._bootstrap", "Thread._bootstrap_inner", "Thread.run")
 
 
 class Hang(Exception):
@@ -97,7 +98,8 @@ def _name_library_call(frames: list[FrameType], package: str) -> str:
 def _describe_others(others: list[tuple[str, list[FrameType]]], package: str) -> list[str]:
     """Describe equal stacks once, and begin with those that run the program's own code."""
     names_by_stack: dict[str, list[str]] = {}
-    for name, stack in sorted(others, key=lambda other: not _count_to_last_own(other[1], package)):
+    for name, whole in sorted(others, key=lambda other: not _count_to_last_own(other[1], package)):
+        stack = [frame for frame in whole if frame.f_code.co_qualname not in THREAD_STARTERS] or whole
         own = _count_to_last_own(stack, package)
         # A thread may be deep within a library, so the last own frames and the library's entry are shown, too.
         chosen = [*stack[: own + 1][-INNERMOST_FRAMES:], stack[-1]] if own else stack[-INNERMOST_FRAMES:]

@@ -1,5 +1,6 @@
 """Recognises the records that `expect_progress` and `exec --silence` send (see `aggregator.client.hang`)."""
 
+import re
 from typing import Any
 
 from aggregator.records.fields import as_list
@@ -7,9 +8,21 @@ from aggregator.records.record import ErrorRecord
 
 OTHER_STACKS = "other_stacks"  # This field of the context describes the other threads and tasks.
 
+_LIMIT = re.compile(r"[0-9.]{1,12}[smh]")
+
 
 def is_hang(record: ErrorRecord) -> bool:
     return record.type_name == "Hang" and record.fingerprint[:1] == ["hang"]
+
+
+def describe_hang(record: ErrorRecord) -> str:
+    """Say how long the program has waited. The limit is quoted only if it is a plain duration."""
+    limit = str(record.context.get("limit"))
+    what = "program made no progress" if record.exceptions else "command printed nothing"
+    text = f"The {what} for {limit if _LIMIT.fullmatch(limit) else 'too long'}, and was left running."
+    if record.exceptions and "rank" in record.machine_facts:
+        text += " If ranks wait for each other, look first at the hang with the lowest count."
+    return text
 
 
 def describe_other_stacks(record: ErrorRecord) -> str:

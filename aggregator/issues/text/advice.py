@@ -1,6 +1,6 @@
 """Tells the reader of a sample how to read a hang, or which switch of the program would give better reports."""
 
-from aggregator.records.hangs import is_hang
+from aggregator.records.hangs import describe_hang, is_hang
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.frames import APP, place_of
 from aggregator.signature.minified import is_minified
@@ -14,18 +14,13 @@ KEEP_NAMES = (
     "Let your bundler keep the names of functions."
 )
 DEDUPE = "The SDK drops equal errors in a row. For exact counts, turn off its `Dedupe` integration."
-HANG = (
-    "The program passed its limit without making progress, and was left running. "
-    "If workers wait for each other, look first at the hang with the lowest count."
-)
-SILENCE = "The command passed its limit without printing anything, and was left running."
 MANUAL = "See JavaScript in docs/sentry.md of error-aggregator."
 
 
 def advise(record: ErrorRecord) -> str:
-    """One paragraph without any text of the record, or nothing."""
+    """One paragraph without any unchecked text of the record, or nothing."""
     if is_hang(record):
-        return HANG if record.exceptions else SILENCE
+        return describe_hang(record)
     frames = (frame for exception in record.exceptions for frame in exception.frames)
     files = [frame.file for frame in frames if is_minified(frame) and place_of(frame).rank == APP]
     in_browser = "javascript.browser" in str(record.context.get("library")) or any(

@@ -147,7 +147,7 @@ class FoldingReporter:
     def _describe(self, finding: Finding, service: str, foreign: bool) -> dict[str, Any]:
         trace = finding.trace
         logged = finding.message.partition("\n")[0] if trace and self._client.settings.log_lines else ""
-        return {
+        record: dict[str, Any] = {
             "context": {"logged": logged} if logged else None,
             "message": trace.raised.message if trace else finding.message,
             "type": trace.raised.type if trace else finding.type or None,
@@ -159,6 +159,10 @@ class FoldingReporter:
             "logs": self._excerpts.choose(finding),
             "is_foreign": True,
         }
+        if finding.is_kill:  # Only the service tells the kills of different jobs apart.
+            job = service or self._client.settings.service
+            record |= {"severity": "critical", "fingerprint": ("{{ default }}", job)}
+        return record
 
     def _send(self, record: dict[str, Any]) -> None:
         self._waiting.add(self._client.report(**record))

@@ -21,6 +21,8 @@ from aggregator.output.structured import remove_locals
 from aggregator.output.traces import shorten
 from aggregator.redact import hide_multiline
 
+LAUNCHERS = ("accelerate", "conda", "deepspeed", "mpiexec", "mpirun", "poetry", "srun", "torchrun", "uv")
+
 
 class Job(NamedTuple):
     arguments: Sequence[str]
@@ -54,6 +56,12 @@ def name_command(arguments: Sequence[str], service: str | None) -> tuple[str, st
     return name, service or name.removesuffix(".py")
 
 
+def find_script(program: str, arguments: Sequence[str]) -> str:
+    """Return `train.py` for a launcher, as in `torchrun --nproc-per-node 4 train.py`, and otherwise `program`."""
+    scripts = (each for each in arguments if each.endswith((".py", ".sh")) and os.path.isfile(each))
+    return os.path.basename(next(scripts, program)) if program in LAUNCHERS else program
+
+
 def _describe_job(name: str, job: Job, failure: Failure) -> tuple[str, str]:
     if job.kill is End.MEMORY:  # The error is the same as if `exec` had seen the kill itself.
         return describe(name, -signal.SIGKILL, (), ran_out_of_memory=True)
@@ -83,6 +91,8 @@ def report_job(
     client = api.installed()
     if client is None:
         return
+    if job.kill:  # Nothing else tells the kills of different jobs apart.
+        name = find_script(name, arguments)
     is_other = service and service not in (name, name.partition(".")[0])
     speaker = f"{name} ({service})" if is_other else name
     kind, message = _describe_job(speaker, job, failure)

@@ -14,7 +14,7 @@ from pathlib import Path
 from aggregator.client import api
 from aggregator.client.build import describe_command
 from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, report_hang
-from aggregator.client.job import name_command
+from aggregator.client.job import find_script, name_command
 from aggregator.client.relay import ERRORS, OUTPUT, Relay
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import choose_messages
@@ -24,7 +24,6 @@ from aggregator.redact import hide_multiline
 TICKS_PER_LIMIT = 50
 SHORTEST_TICK, LONGEST_TICK = 0.05, 5.0  # seconds
 MAX_PROCESSES = 1_000
-LAUNCHERS = ("accelerate", "conda", "deepspeed", "mpiexec", "mpirun", "poetry", "srun", "torchrun", "uv")
 
 
 def watch_silence(
@@ -56,7 +55,7 @@ class Silence:
         self._name, self._service = name_command(
             arguments, service or read_variable("AGGREGATOR_SERVICE")
         )
-        self._name = _find_script(self._name, arguments)
+        self._name = find_script(self._name, arguments)
         self._has_warned = False
         self._silent_seconds = 0.0
         self._latest_output = OUTPUT
@@ -119,12 +118,6 @@ class Silence:
         earlier, latest = (output, errors) if self._latest_output == ERRORS else (errors, output)
         share_of_latest = count - min(len(earlier), count // 2)
         return [remove_locals(line) for line in [*earlier, *latest[-share_of_latest:]][-count:]]
-
-
-def _find_script(program: str, arguments: Sequence[str]) -> str:
-    """Return `train.py` for a launcher, as in `torchrun --nproc-per-node 4 train.py`, and otherwise `program`."""
-    scripts = (each for each in arguments if each.endswith((".py", ".sh")) and os.path.isfile(each))
-    return os.path.basename(next(scripts, program)) if program in LAUNCHERS else program
 
 
 def _list_processes(pid: int) -> list[int]:

@@ -18,3 +18,4 @@ class Finding(NamedTuple):
     process: str = ""  # as its logger names it
     head: str = ""  # the beginning of its first line with all wrappers, which may name a host and a time
     type: str = ""  # a phrase that names an error without a stack trace, such as `Slurm job crashed`
+    is_kill: bool = False  # A scheduler has killed the job.

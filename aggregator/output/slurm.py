@@ -60,7 +60,7 @@ _WORDINGS = (
     (End.CRASH, rf"{_TASKS}(?P<signal>{_SIGNALS})"),
     (End.CLEAN_UP, rf"{_TASKS}(?:Terminated|Exited with exit code 143)"),
     (End.EXIT, rf"{_TASKS}Exited with exit code"),
-    (End.CLEAN_UP, r"Timed out waiting for job step to complete"),
+    (End.CLEAN_UP, r"(?:Timed out waiting for job step to complete|Failed to send MESSAGE_TASK_EXIT)"),
     (End.CLEAN_UP, rf"\*\*\* (?:JOB|STEP) {_ID} STEPD TERMINATED"),
 )
 _PATTERNS = [(end, re.compile(_SPEAKER + wording)) for end, wording in _WORDINGS]

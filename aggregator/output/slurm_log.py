@@ -14,6 +14,7 @@ from aggregator.output.wrappers import is_one_program
 
 NEAR_LINES = 200  # At most so many lines lie between two lines about one end.
 NEAR_ROUNDS = 120  # A round takes about a second, and Slurm waits between SIGTERM and SIGKILL.
+EXIT_LINES = 60  # torchrun prints its summary between a stack trace and Slurm's line about the exit.
 ENDINGS = 64  # Beyond this many, the oldest ending is forgotten.
 
 
@@ -51,6 +52,7 @@ class SlurmEndings:
     def __init__(self) -> None:
         self._endings = deque[_Ending](maxlen=ENDINGS)  # the newest first
         self._round = 0
+        self._last_trace: Finding | None = None
 
     def fold(self, findings: Sequence[Finding]) -> list[Finding]:
         """A consequence that an earlier call has returned counts too, because nothing waits for a kill."""
@@ -61,11 +63,21 @@ class SlurmEndings:
             if notice and self._add(notice, finding):
                 if notice.end in KILLS:
                     self._remove_complaints(kept)
-                if notice.end is not End.CANCELLED:
+                is_explained = notice.end is End.EXIT and self._follows_trace(finding)
+                if notice.end is not End.CANCELLED and not is_explained:
                     kept.append(_name(finding._replace(trace=None), notice))
             if (finding.trace or not notice) and not self._is_consequence(finding):
                 kept.append(finding)
+                if finding.trace:
+                    self._last_trace = finding
         return kept
+
+    def _follows_trace(self, finding: Finding) -> bool:
+        """Whether a stack trace has just said why the task exits."""
+        trace = self._last_trace
+        if trace is None or not is_one_program(trace.source, finding.source):
+            return False
+        return finding.number - trace.last <= EXIT_LINES
 
     def _remove_complaints(self, kept: list[Finding]) -> None:
         """Slurm notices a memory kill only after the program has complained about it."""
@@ -111,6 +123,8 @@ def _read_finding(finding: Finding) -> Notice | None:
 
 
 def _name(finding: Finding, notice: Notice) -> Finding:
-    if notice.end not in (*KILLS, End.CRASH):
+    if notice.end is End.CLEAN_UP:
         return finding
-    return finding._replace(type=f"Slurm job {notice.end.value}", message=notice.signal or BY_SLURM)
+    is_kill = notice.end in KILLS
+    message = BY_SLURM if is_kill else notice.signal or finding.message.rpartition(": ")[2]
+    return finding._replace(type=f"Slurm job {notice.end.value}", message=message, is_kill=is_kill)

@@ -1,5 +1,6 @@
 """`exec` tells why Slurm has ended its command. Scripts imitate Slurm's lines and signals."""
 
+import subprocess
 import sys
 import time
 
@@ -16,10 +17,10 @@ TIME_LIMIT = "fit.sh reached its time limit: it was killed by Slurm"
 BUG, BUG_TITLE = slurm.trace("OSError: no checkpoint"), "OSError: no checkpoint in fit.fit"
 
 
-def run_job(folder, lines, ending="exit 1", **variables):
+def run_job(folder, lines, ending="exit 1", launcher="sh", **variables):
     (folder / "log").write_text("\n".join(["epoch 3 loss 0.41", *lines, ""]))
     (folder / "fit.sh").write_text(f"cat log >&2\n{ending}\n")
-    command = [sys.executable, "-m", "aggregator", "exec", "--", "sh", "fit.sh"]
+    command = [sys.executable, "-m", "aggregator", "exec", "--", launcher, "fit.sh"]
     with FakeNode(folder / "ingest.sock") as node:
         done = forked.run(
             command, env=environment(folder, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables), cwd=folder
@@ -95,3 +96,22 @@ def test_lines_of_slurm_do_not_hide_the_failure_of_the_job_itself(tmp_path):
     reason = "cannot open the data set"
     for log in ([reason, *stopped], [reason, stopped[1]], [*slurm.MEMORY[1], reason]):
         assert titles(run_job(tmp_path, log)) == [f"fit.sh failed: {reason}"], log
+
+
+@pytest.mark.long
+def test_a_kill_names_the_script_behind_srun(tmp_path):
+    (tmp_path / "srun").symlink_to("/bin/sh")
+    assert titles(run_job(tmp_path, slurm.MEMORY[0], launcher="./srun")) == [MEMORY]
+
+
+@pytest.mark.long
+def test_follow_makes_one_critical_error_of_the_kills_of_each_service(tmp_path):
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        for service, log in zip(("train", "train", "evaluate"), slurm.MEMORY, strict=False):
+            command = [sys.executable, "-m", "aggregator", "follow", "--service", service]
+            subprocess.run(
+                command, input="\n".join(log), text=True, env=environment(tmp_path), check=True
+            )
+    first, second, third = (sign_fields(**each).name for each in node.records)
+    assert first == second != third
+    assert {each["severity"] for each in node.records} == {"critical"}

@@ -58,6 +58,21 @@ def test_slurm_kill_hides_no_other_error():
     assert count_titles(killed + slurm.MEMORY[1]) == {"Slurm job crashed: Killed": 1, MEMORY: 1}
 
 
+def test_the_exit_of_a_task_names_no_node_and_does_not_repeat_its_stack_trace():
+    exits = [
+        f"srun: error: {each}: Exited with exit code 1" for each in ("ash: task 0", "elm-3: tasks 1-3")
+    ]
+    assert count_titles(exits) == {"Slurm job failed: Exited with exit code 1": 2}
+    assert count_titles(slurm.trace("OSError: no checkpoint") + exits) == {
+        "OSError: no checkpoint in fit.fit": 1
+    }
+
+
+def test_slurm_may_fail_to_announce_the_exit_of_a_requeued_task():
+    complaint = "slurmstepd: error: Failed to send MESSAGE_TASK_EXIT: Connection refused"
+    assert count_titles([slurm.cancelled("STEP 3.0", "DUE TO JOB REQUEUE"), complaint]) == {}
+
+
 def back_off(container, delay="10s"):
     return (
         f'failed to "StartContainer" for "{container}" with CrashLoopBackOff: '

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from aggregator.output import forms
+from aggregator.output import forms, vllm
 from aggregator.output.clue import FORM_CHARS, ROUTINE, Clue
 from aggregator.output.javascript import find_thrown
 from aggregator.output.log_line import read_log_line
@@ -72,6 +72,8 @@ def _read_ranked(ranking: Ranking, errors: Sequence[str], output: Sequence[str])
             earlier = read_failure(above[:first], output)
             if earlier.reason:
                 return earlier._replace(logs=[*earlier.logs, *lines[first:]])
+    if trace and vllm.is_consequence(trace.raised) and (death := vllm.find_death(errors)):
+        return Failure(death, None, list(errors))
     if trace:
         return Failure(reason.text, trace, list(errors))
     return _read_output(output, reason, errors)

@@ -1,8 +1,12 @@
 """Tells the exception that has ended vLLM's engine from the exceptions that only follow from it."""
 
+import re
+from collections.abc import Sequence
+
 from aggregator.output.raised import Raised
 
 DEAD_ENGINE = ("EngineDeadError", "MQEngineDeadError", "AsyncEngineDeadError")
+DEATH = r"(?:Worker|Engine core) proc \S{1,60} died unexpectedly"
 
 # An exception that reaches one of these functions ends the engine.
 _LOOPS = ("run_engine_core", "run_engine_loop", "run_mp_engine", "worker_busy_loop", "worker_main")
@@ -33,3 +37,8 @@ def is_consequence(raised: Raised) -> bool:
 def is_cause(raised: Raised) -> bool:
     has_left_loop = any(each.function in _LOOPS and "/vllm/" in each.file for each in raised.frames)
     return has_left_loop and not is_consequence(raised)
+
+
+def find_death(lines: Sequence[str]) -> str:
+    """Return vLLM's words about the first process that has died without an exception, or an empty text."""
+    return next((found[0] for line in lines if (found := re.search(DEATH, line))), "")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from aggregator.output.failure import read_failure
 from aggregator.output.raised import CAUSE
 from tests.unit.output.named import count_titles, sign_crash
 
@@ -97,3 +98,5 @@ def test_killed_worker_explains_a_dead_engine():
     died = logged(CORE, "[multiproc_executor.py:1", "Worker proc VllmWorker-1 died unexpectedly")
     (title,) = count_titles(died + engine_fails("RuntimeError: cancelled"))
     assert "Worker proc" in title
+    failure = read_failure(died + engine_fails("RuntimeError: cancelled"))
+    assert (failure.reason, failure.trace) == ("Worker proc VllmWorker-1 died unexpectedly", None)

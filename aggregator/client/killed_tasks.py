@@ -12,6 +12,7 @@ import sys
 from collections import deque
 
 from aggregator.client.ignored import is_listed
+from aggregator.client.log_fields import read_log_fields
 from aggregator.client.marks import MARK
 
 TYPE_CHECKING = False
@@ -84,11 +85,13 @@ class KilledTasks:
         else:
             status = str(exception).removeprefix("Worker exited prematurely: ").partition(" Job: ")[0]
             ending = f"ended with {status.removesuffix('.')}"
+        arguments = {"args": request.args, "kwargs": request.kwargs}
         self._send(
             f"{request.name} {ending}",
             type(exception).__name__,
             fingerprint=("celery", request.name, ending),
             context={"task": {"name": request.name, "id": request.id}},
+            log_fields=read_log_fields([arguments]) if self._settings().log_lines else None,
             logs=(),  # The task's own lines have died with its process.
         )
 

@@ -16,17 +16,17 @@ app.conf.broker_transport_options = {"data_folder_in": "queue", "data_folder_out
 app.conf.update(worker_lost_wait=0.0001, worker_prefetch_multiplier=10)
 
 @app.task
-def grind():
+def grind(sack):
     os.kill(os.getpid(), 9)
 
 @app.task(acks_late=True, reject_on_worker_lost=True)
-def sift():
+def sift(sack):
     if not os.path.exists("tried"):
         open("tried", "w").close()
         os.kill(os.getpid(), 9)
 
 @app.task(time_limit=0.2)
-def soak():
+def soak(sack):
     time.sleep(600)
 
 failed = set()
@@ -40,7 +40,7 @@ def stop_after_all(task_id, **_):
 if os.environ["QUIET"]:
     celery.signals.setup_logging.connect(lambda **_: logging.disable(), weak=False)
 for task in (sift, grind, grind, soak):
-    task.delay()
+    task.delay(sack=70413)
     time.sleep(0.002)  # The broker sorts its files by their millisecond.
 app.worker_main(["worker", "-c1", "--without-mingle", "--without-gossip"])
 """
@@ -52,6 +52,7 @@ def test_each_kill_of_a_celery_task_is_one_error_that_names_the_task(tmp_path, q
     counts = Counter()
     for record in report(tmp_path, WORKER, QUIET=quiet):
         counts[sign_fields(**record).title] += record["count"]
+        assert record["log_fields"] == {"kwargs.sack": "70413"}
     assert counts == {
         "WorkerLostError: mill.grind ended with signal 9 (SIGKILL)": 2,
         "WorkerLostError: mill.sift ended with signal 9 (SIGKILL)": 1,

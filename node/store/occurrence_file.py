@@ -110,8 +110,14 @@ def _remove(db: Connection, condition: str, value: object) -> None:
             db.execute(f"DELETE FROM {table} WHERE id = ?", (id,))
 
 
-def has_unsent(db: Connection) -> bool:
-    return db.execute("SELECT 1 FROM unsent LIMIT 1").fetchone() is not None
+def count_unsent(db: Connection) -> int:
+    return db.execute("SELECT count(*) FROM unsent").fetchone()[0]
+
+
+def put_back(db: Connection, taken: Iterable[Occurrence]) -> None:
+    """Undo `take_unsent` for the occurrences that have not been erased or expired meanwhile."""
+    query = "INSERT OR IGNORE INTO unsent SELECT id FROM occurrences WHERE id = ?"
+    db.executemany(query, ((each.heading.id,) for each in taken))
 
 
 def take_unsent(db: Connection, most: int, size: int) -> list[Occurrence]:

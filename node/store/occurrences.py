@@ -108,12 +108,17 @@ class OccurrenceStore:
         """Raises `StoreError`."""
         return await self._use(partial(occurrence_file.find, question=question)) or Findings()
 
-    async def has_unsent(self) -> bool:
-        """False if the file cannot be read."""
+    async def count_unsent(self) -> int:
+        """Returns 0 if the file cannot be read."""
         try:
-            return bool(await self._use(occurrence_file.has_unsent))
+            return await self._use(occurrence_file.count_unsent) or 0
         except StoreError:
-            return False
+            return 0
+
+    async def put_back(self, taken: list[Occurrence]) -> None:
+        """Let occurrences count as unsent again, even if the caller is cancelled. Raises `StoreError`."""
+        with trio.CancelScope(shield=True):
+            await self._use(partial(occurrence_file.put_back, taken=taken))
 
     async def take_unsent(self, most: int, size: int) -> list[Occurrence]:
         """Raises `StoreError`."""

@@ -35,7 +35,9 @@ log = structlog.get_logger("light")
 
 CONNECT = 8.0  # seconds
 ANSWER = 15.0
-SILENCE = 3.0  # seconds after which a node counts as not answering; connecting takes three round trips
+SILENCE = (
+    3.0  # A node counts as not answering after so many seconds. Connecting takes three round trips.
+)
 LOOK = 0.1  # seconds between two looks at the attempts that lost the race
 
 
@@ -91,7 +93,7 @@ class CallRound:
         self.result = CallResult.UNREACHABLE
         self.trouble: CallTrouble | None = None
         self.repeat_pause = 0  # This is the value of the last receipt of a successful call.
-        self.has_handed_over = False  # A full node has as many occurrences as it allows.
+        self.has_handed_over = False  # No occurrence is left, or the full node takes none.
         self._is_hurried = self._is_won = False
         self._context, self._credentials, self._state = context, credentials, state
         self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
@@ -119,7 +121,8 @@ class CallRound:
             await self._stagger.run(self._list_attempts)
         finally:
             self._note_contacts()
-            if self.result.has_failed and not self.trouble:
+            is_interrupted = any(each.is_connected and not each.is_silent for each in self._routes)
+            if self.result.has_failed and not self.trouble and not is_interrupted:
                 self.trouble = explain_silence(f"{addresses[0]}: timed out") if addresses else NO_ADDRESS
 
     def _list_attempts(self) -> list[Attempt]:

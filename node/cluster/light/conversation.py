@@ -113,12 +113,18 @@ class Conversation:
                 return CallResult.UNFINISHED
 
     async def hand_over(self, store: OccurrenceStore) -> bool:
-        """Call it after `deliver`. It raises nothing. False: the request failed, and its occurrences stay only here."""
+        """Send one batch after `deliver`. Returns whether nothing is left that this node would take. Raises nothing."""
         most = min(self._allowed, OCCURRENCES_SENT)
         with contextlib.suppress(Declined, BadAnswer, NetworkError, StoreError):
-            if most > 0 and (chosen := await store.take_unsent(most, REQUEST_BYTES)):
+            if most <= 0 or not (chosen := await store.take_unsent(most, REQUEST_BYTES)):
+                return True
+            try:
                 await self._send(occurrences=chosen)
-            return True
+            except (trio.Cancelled, NetworkError):
+                with contextlib.suppress(StoreError):  # It must not replace a cancellation.
+                    await store.put_back(chosen)
+                raise
+            return not await store.count_unsent()
         return False
 
     async def _join(self) -> None:

@@ -75,7 +75,7 @@ class LightSender:
         self.patterns = ReceivedPatterns(context.store, file.id)  # for ingest
         self._erasures: ReceivedErasures | None = None
         self._occurrences: OccurrenceStore | None = None
-        self._owes_occurrences = False  # No call has offered the occurrences of the latest counts.
+        self._owes_occurrences = False  # Occurrences may be left that a full node would take.
         self._is_stopping = False
         self._erased: set[str] = set()  # signatures that have had no sample since the last order
         self.check_ins = WaitingCheckIns(context.store, lambda: self._on_new_errors({}))
@@ -133,11 +133,9 @@ class LightSender:
         if not self._is_enabled:
             return
         self._is_stopping = True
-        if not (self._occurrences and await self._occurrences.has_unsent()):
-            self._owes_occurrences = False
         with trio.move_on_at(deadline):
-            if self._owes_occurrences and not deliveries.has_unsent_errors():
-                await self._call()  # The stop has interrupted a call after its counts.
+            if not deliveries.has_unsent_errors() and await self._count_owed():
+                await self._call()  # The counts have gone ahead of their occurrences.
             while deliveries.has_unsent_errors() or self.check_ins.is_pressing:
                 result = await self._call()
                 if result is CallResult.REJECTED:
@@ -156,18 +154,21 @@ class LightSender:
                 ):
                     with trio.move_on_after(LAST_TRY):
                         await self._call()
-        self._log_undelivered()
+        with trio.CancelScope(shield=True):
+            self._log_undelivered(await self._count_owed())
 
-    def _log_undelivered(self) -> None:
+    async def _count_owed(self) -> int:
+        store = self._occurrences
+        return await store.count_unsent() if store and self._owes_occurrences else 0
+
+    def _log_undelivered(self, owed: int) -> None:
         reason, _ = self.status().trouble or ("the time ran out", "")
         if waiting := self._deliveries.count_waiting():
             log.warning("stopping with errors that no full node has", occurrences=waiting, reason=reason)
-        elif self._deliveries.has_unsent_errors() or self._owes_occurrences:
-            log.warning(
-                "stopping with stack traces or occurrences that no full node has confirmed",
-                detail="the counts were delivered",
-                reason=reason,
-            )
+        if self._deliveries.has_unsent_errors():
+            log.warning("stopping with stack traces that no full node has confirmed", reason=reason)
+        if owed:
+            log.warning("stopping with occurrences that a search will not find", occurrences=owed)
         if self.check_ins:
             log.warning("stopping with check-ins that no full node has", jobs=len(self.check_ins))
 

@@ -280,9 +280,10 @@ async def test_light_node_hands_each_over_once_and_still_has_it(tmp_path):
     async with keeping(tmp_path, is_light=True) as shop:
         for number in range(5):
             shop.store.add(invent(number))
-        assert await shop.store.has_unsent()
+        await shop.store.put_back([*await shop.store.take_unsent(2, 10_000), invent(9)])
+        assert await shop.store.count_unsent() == 5
         taken = [[each.terms[0] for each in await shop.store.take_unsent(3, 10_000)] for _ in range(3)]
-        assert not await shop.store.has_unsent()
+        assert await shop.store.count_unsent() == 0
         assert (taken, await shop.count(), shop.store.room) == (
             [[4, 3, 2], [1, 0], []],
             {"s1": 5},

@@ -6,21 +6,25 @@ from structlog.testing import capture_logs
 
 from aggregator.occurrences.occurrence import Heading, Occurrence
 
-UNCONFIRMED = "stopping with stack traces or occurrences that no full node has confirmed"
+TRACES = "stopping with stack traces that no full node has confirmed"
+OCCURRENCES = "stopping with occurrences that a search will not find"
 
 
-class OneOccurrence:
+class Occurrences:
     """Stands in for the store of occurrences."""
 
-    def __init__(self):
+    def __init__(self, count=1):
         heading = Heading(1, "s1", "s1", "shop", 0, "worker", "", "", 1, "no flour", "")
-        self.unsent = [Occurrence(heading, {}, [], b"body")]
+        self.unsent = [Occurrence(heading, {}, [], b"body")] * count
 
-    async def has_unsent(self):
-        return bool(self.unsent)
+    async def count_unsent(self):
+        return len(self.unsent)
 
-    async def take_unsent(self, _most, _size):
-        taken, self.unsent = self.unsent, []
+    async def put_back(self, taken):
+        self.unsent += taken
+
+    async def take_unsent(self, most, _size):
+        taken, self.unsent = self.unsent[:most], self.unsent[most:]
         return taken
 
 
@@ -82,9 +86,9 @@ async def test_broken_node_counts_as_silent_until_it_answers(
 @pytest.mark.parametrize(
     ("seconds", "delivered", "warnings"),
     [
-        (2.5, (0, 0, 0), ["stopping with errors that no full node has"]),
-        (3.2, (1, 0, 0), [UNCONFIRMED]),
-        (3.9, (1, 1, 0), [UNCONFIRMED]),
+        (2.5, (0, 0, 0), ["stopping with errors that no full node has", TRACES, OCCURRENCES]),
+        (3.2, (1, 0, 0), [TRACES, OCCURRENCES]),
+        (3.9, (1, 1, 0), [OCCURRENCES]),
         (10, (1, 1, 1), []),
     ],
 )
@@ -93,7 +97,7 @@ async def test_stop_warns_unless_count_stack_trace_and_occurrence_were_delivered
 ):
     fleet = far_fleet(0.7)
     async with fleet.running() as sender:
-        sender.hand_over(OneOccurrence())
+        sender.hand_over(Occurrences())
     await fleet.report(1)
     assert await stop(sender, seconds) == warnings
     assert (fleet.count_delivered(), len(fleet.nodes[0].samples), count_occurrences(fleet)) == delivered
@@ -104,14 +108,41 @@ async def test_stop_delivers_occurrences_whose_counts_have_gone_ahead(autojump_c
     async with fleet.running() as sender:
         await fleet.report(1)
         await sender.call_now()
-    sender.hand_over(OneOccurrence())
+    sender.hand_over(Occurrences())
     assert (await stop(sender), count_occurrences(fleet)) == ([], 1)
+
+
+async def test_stop_sends_the_occurrences_again_whose_upload_it_has_interrupted(
+    autojump_clock, far_fleet
+):
+    fleet, occurrences = far_fleet(0.7), Occurrences(90)
+    async with fleet.running() as sender:
+        sender.hand_over(occurrences)
+        await fleet.report(1)
+        while occurrences.unsent:  # noqa: ASYNC110 - the time is virtual
+            await trio.sleep(0.1)
+    assert count_occurrences(fleet) == 0
+    assert (await stop(sender), count_occurrences(fleet)) == ([], 90)
+
+
+@pytest.mark.parametrize(("seconds", "left"), [(3.2, 500), (10, 400)])
+async def test_stop_counts_the_occurrences_left_and_blames_no_node_that_answers(
+    autojump_clock, far_fleet, seconds, left
+):
+    fleet = far_fleet(0.7)
+    async with fleet.running() as sender:
+        sender.hand_over(Occurrences(500))
+    await fleet.report(1)
+    with capture_logs() as log:
+        await sender.finish(trio.current_time() + seconds)
+    assert (log[-1]["event"], log[-1]["occurrences"]) == (OCCURRENCES, left)
+    assert "no full node answers" not in str(log)
 
 
 async def test_full_node_that_takes_no_occurrences_causes_no_warning(autojump_clock, make_fleet):
     fleet = make_fleet()
     async with fleet.running() as sender:
-        sender.hand_over(OneOccurrence())
+        sender.hand_over(Occurrences())
     await fleet.report(1)
     assert (await stop(sender), count_occurrences(fleet)) == ([], 0)
 
@@ -124,6 +155,6 @@ async def test_attempt_that_fails_does_not_interrupt_the_occurrences_of_another(
         fleet = far_fleet(0.7, tenths / 10)
         fleet.nodes[1].fault = "down"
         async with fleet.running(wait=30) as sender:
-            sender.hand_over(OneOccurrence())
+            sender.hand_over(Occurrences())
         await fleet.report(1)
         assert (await stop(sender), count_occurrences(fleet)) == ([], 1)

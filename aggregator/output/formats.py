@@ -177,7 +177,7 @@ FORMATS = (
     ),
     # vLLM dumps its state before it logs the exception: `ERROR 03-03 09:15:01 [dump_input.py:72] `
     _format(
-        r"(?P<level>ERROR) [\d\-]{5} [\d:.]{8,15} \[[\w./]{0,80}dump_input\.py:",
+        _TIME + r"(?P<level>ERROR) [\d\-]{5} [\d:.]{8,15} \[[\w./]{0,80}dump_input\.py:",
         _read_warning,
         "dump_input",
     ),

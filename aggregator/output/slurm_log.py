@@ -52,7 +52,9 @@ class SlurmEndings:
     def __init__(self) -> None:
         self._endings = deque[_Ending](maxlen=ENDINGS)  # the newest first
         self._round = 0
-        self._last_trace: Finding | None = None
+        self._traces = deque[tuple[str, int]](
+            maxlen=EXIT_LINES
+        )  # Each has its source and its last line.
 
     def fold(self, findings: Sequence[Finding]) -> list[Finding]:
         """A consequence that an earlier call has returned counts too, because nothing waits for a kill."""
@@ -69,22 +71,28 @@ class SlurmEndings:
             if (finding.trace or not notice) and not self._is_consequence(finding):
                 kept.append(finding)
                 if finding.trace:
-                    self._last_trace = finding
+                    self._traces.append((finding.source, finding.last))
         return kept
 
     def _follows_trace(self, finding: Finding) -> bool:
         """Whether a stack trace has just said why the task exits."""
-        trace = self._last_trace
-        if trace is None or not is_one_program(trace.source, finding.source):
-            return False
-        return finding.number - trace.last <= EXIT_LINES
+        return any(
+            finding.number - last <= EXIT_LINES and is_one_program(source, finding.source)
+            for source, last in self._traces
+        )
 
     def _remove_complaints(self, kept: list[Finding]) -> None:
         """Slurm notices a memory kill only after the program has complained about it."""
-        _, *earlier = self._endings
-        previous_step = max((each.line for each in earlier if each.job), default=0)
-        while kept and kept[-1].number > previous_step and self._is_consequence(kept[-1]):
-            kept.pop()
+        kill, *earlier = self._endings
+        steps = (each for each in earlier if each.job and is_one_program(each.source, kill.source))
+        previous_step = max((each.line for each in steps), default=0)
+        for index in reversed(range(len(kept))):
+            finding = kept[index]
+            if not is_one_program(finding.source, kill.source):
+                continue
+            if finding.number <= previous_step or not self._is_consequence(finding):
+                return
+            del kept[index]
 
     def _add(self, notice: Notice, finding: Finding) -> bool:
         """Returns whether the notice is the first one about its end."""

@@ -70,7 +70,7 @@ _REPORTS = {
         rf"{_VLLM}(?:EngineCore (?:encountered a fatal|hit an exception|failed to start)|Engine background task failed)"
         rf"|{_VLLM_TIME}engine\.py:\d{{1,6}}\] \w{{1,60}}\(",
         r"(?P<late>)(?P<each>cause in vLLM$)",
-        _VLLM + vllm.DEATH,
+        _VLLM + vllm.DEATH.pattern,
         r"(?P<late>)(?P<each>consequence in vLLM$)",
         rf"(?P<late>)(?P<each>{_VLLM}(?:\w{{1,9}}LLMEngine is already dead|Engine iteration timed out))",
     ),

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from aggregator.output.raised import Raised
 
 DEAD_ENGINE = ("EngineDeadError", "MQEngineDeadError", "AsyncEngineDeadError")
-DEATH = r"(?:Worker|Engine core) proc \S{1,60} died unexpectedly"
+DEATH = re.compile(r"(?:Worker|Engine core) proc \S{1,60} died unexpectedly")
 
 # An exception that reaches one of these functions ends the engine.
 _LOOPS = ("run_engine_core", "run_engine_loop", "run_mp_engine", "worker_busy_loop", "worker_main")
@@ -41,4 +41,4 @@ def is_cause(raised: Raised) -> bool:
 
 def find_death(lines: Sequence[str]) -> str:
     """Return vLLM's words about the first process that has died without an exception, or an empty text."""
-    return next((found[0] for line in lines if (found := re.search(DEATH, line))), "")
+    return next((found[0] for line in lines if (found := DEATH.search(line))), "")

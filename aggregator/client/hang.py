@@ -1,4 +1,4 @@
-"""What `expect_progress` and `exec --silence` share: how they read a limit, and how they report a hang."""
+"""Reads the limit and reports the hang for both `expect_progress` and `exec --silence`."""
 
 from __future__ import annotations
 

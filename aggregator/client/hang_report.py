@@ -30,7 +30,7 @@ class Hang(Exception):
 
 
 class Circumstances:
-    """What only the thread that enters a block can know: its log, its request and its background task."""
+    """Holds the log, request and background task of a block. Only the thread that enters it can find them."""
 
     def __init__(self, package: str) -> None:
         self.package = package  # It has opened the block, so it is the program even if it is installed.

@@ -24,7 +24,7 @@ from node.identity import IdentityError
 
 PROTOCOL = "/error-aggregator/depth/1"
 USUAL = 2  # stands for the depth of a node that does not tell it
-DEADLINE = 10.0  # seconds for all answers, each of which takes ten round trips
+DEADLINE = 10.0  # All answers must arrive within so many seconds. Each takes ten round trips.
 
 
 async def answer_depth(replica: Replica, _peer: str, _question: bytes) -> bytes:

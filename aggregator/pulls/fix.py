@@ -139,6 +139,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     other_checks: tuple[Command, ...] = ()  # the first one that can run replaces a `check` that cannot
     reported: Reported = Reported()
     toolbox: Toolbox | None = None
+    is_second_turn: bool = False  # The engine corrects its own change, which is in `changes`.
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -162,6 +163,7 @@ class Proof(msgspec.Struct, frozen=True):
     passed: int = (
         0  # the number of tests that pass with the change; 0 for a runner whose results we cannot read
     )
+    is_weak: bool = False  # No test shows the reported error, or a new test checks no result.
 
 
 class Checked(msgspec.Struct, frozen=True):
@@ -191,6 +193,8 @@ class Checked(msgspec.Struct, frozen=True):
     doubts: tuple[str, ...] = ()  # reasons for an approval besides those in `comparison`, as Markdown
     never_run: tuple[str, ...] = ()  # paths of the changed tests, if no check runs them
     proof: Proof | None = None  # It is set only if an engine's fix has passed its check.
+    failures: tuple[tuple[str, str], ...] = ()  # Each pair has a failed test's name and its message.
+    usage: str = ""  # Our agent reports what it has spent, but only if it can afford another turn.
 
 
 def hash_blob(content: bytes) -> str:

@@ -3,10 +3,12 @@
 
 The arguments are the limit in dollars, and the file with the task. The last line of the output says why it gave up.
 It leaves the agent's diagnosis in `$TMPDIR/explanation`, and the cost in `$TMPDIR/cents` if that is certain.
+If it can afford a second turn, it writes `$TMPDIR/usage`. That turn gets the text in `$AGENT_USAGE`, and counts on.
 With `--try` in place of the file, it only asks each model for one tool call: see `try_model`.
 """
 
 import contextlib
+import json
 import logging
 import math
 import os
@@ -16,6 +18,7 @@ import shutil
 import signal
 import sys
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from pathlib import Path
@@ -77,6 +80,16 @@ class Trouble(NamedTuple):
     remedy: str = ""
 
 
+class _Usage(NamedTuple):
+    """The first turn has used this much of the attempt's limits."""
+
+    dollars: float = 0.0
+    is_exact: bool = True
+    seconds: float = 0.0
+    steps: int = 0  # Only the steps of the model that finished the turn count.
+    problems: Sequence[str] = ()  # Each model that failed has one entry, and is not asked again.
+
+
 class _GiveUp(Exception):
     """The model's turn ends at once, because another request would get the same answer."""
 
@@ -129,23 +142,37 @@ def main() -> None:
 
 
 def repair(models: list[Model], dollars: float, task: str) -> None:
-    meter, end = Meter(), time.monotonic() + SECONDS
-    author, remedy, problems = "", "", list[str]()
-    for model in models:
+    used = _Usage(**json.loads(os.environ.pop("AGENT_USAGE", "") or "{}"))
+    meter = Meter(used.dollars, used.is_exact)
+    began = time.monotonic() - used.seconds
+    end, steps = began + SECONDS, used.steps
+    author, remedy, problems = "", "", list(used.problems)
+    for model in models[len(problems) :]:
         if meter.dollars >= dollars or time.monotonic() >= end:
             break
         meter.answers = 0
         agent = build_agent(model, meter, dollars - meter.dollars, end)
+        # A fallback model that takes over begins with its own steps.
+        agent.n_calls, steps = steps, 0
         trouble = run_model(agent, task, model, meter, end)
         author = f"{model.name}, {agent.n_calls} steps"
         if trouble is None:
             write_results(meter, "; ".join([*problems, author]), is_finished=True)
+            usage = _Usage(
+                meter.dollars, meter.is_exact, time.monotonic() - began, agent.n_calls, problems
+            )
+            _offer_second_turn(usage, dollars, agent.config.step_limit or math.inf)
             return
         problems.append(trouble.found)
         remedy = trouble.remedy
         task += "\nAnother model has begun this task and did not finish. Its changes are still there.\n"
     write_results(meter, author, is_finished=False)
     sys.exit("; ".join(filter(None, [*problems, remedy])))
+
+
+def _offer_second_turn(usage: _Usage, dollars: float, steps: float) -> None:
+    if usage.dollars < dollars and usage.steps < steps and usage.seconds < SECONDS - GRACE:
+        Path(os.environ["TMPDIR"], "usage").write_text(json.dumps(usage._asdict()))
 
 
 def try_model(model: Model) -> None:
@@ -175,6 +202,7 @@ def try_model(model: Model) -> None:
 def write_results(meter: Meter, author: str, is_finished: bool) -> None:
     explanation, cents = (Path(os.environ["TMPDIR"], name) for name in ("explanation", "cents"))
     cents.unlink(missing_ok=True)
+    cents.with_name("usage").unlink(missing_ok=True)
     if meter.is_exact:
         cents.write_text(str(math.ceil(round(meter.dollars * 100, 6))))
     text = explanation.read_text(errors="replace").strip() if explanation.is_file() else ""

@@ -44,6 +44,7 @@ from node.sandbox.connection import read_answer as read_answer
 from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, name_time_zone, open_sandbox
 from node.sandbox.steps import check_engine, check_fixer
 from node.sandbox.toolbox import open_toolbox
+from node.sandbox.turns import take_turns
 from node.sandbox.workflows import why_invalid
 
 NAMES = 1000  # of tests or files in one list of a result
@@ -66,8 +67,22 @@ async def check(
 
     `environment`: variables for the programs in the sandbox. `extra`: commands that must pass with the change too.
     `network`: whether the operator allows it. Raises `SandboxError`. If cancelled, it ends everything in the sandbox.
+    An engine whose change is not accepted gets a second turn within the same `limits`.
     """
+    check_once = partial(_check_once, archive=archive, extra=extra, network=network)
+    if fix.fixer != ENGINE:
+        return await check_once(fix, environment, limits)
+    return await take_turns(fix, environment, limits, check_once, partial(read_checkout, archive))
 
+
+async def _check_once(
+    fix: Fix,
+    environment: Mapping[str, str],
+    limits: Limits,
+    archive: Path,
+    extra: tuple[Command, ...],
+    network: bool,
+) -> Checked:
     async def run(fix: Fix) -> Checked:
         return await run_checks(fix, archive, environment, extra, network, limits)
 
@@ -261,6 +276,9 @@ def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
         comparison=checked.comparison
         and Comparison(*map(clean, msgspec.structs.astuple(checked.comparison))),
         proof=checked.proof and _hide_in_proof(checked.proof, environment),
+        failures=tuple(
+            (hide(name, environment), redact(message, environment)) for name, message in checked.failures
+        ),
         left_out=clean(checked.left_out),
         never_run=clean(checked.never_run),
         doubts=clean(checked.doubts),

@@ -122,6 +122,7 @@ class Connection:
             explanation=sent.explanation,
             left_out=sent.left_out,
             cents=sent.cents and max(0, sent.cents),
+            usage=sent.usage[:MAX_OUTPUT],
         )
         return edited, decode_answer(line).rewritten
 

@@ -12,13 +12,14 @@ from aggregator.pulls.checks.comparison import (
     CheckRun,
     compare_failures,
     compare_runs,
+    find_reported,
     is_proven,
     why_cannot_run,
 )
 from aggregator.pulls.checks.judge import why_doubt
 from aggregator.pulls.checks.proof import Runs, has_run, weigh_old_tests, weigh_proof
 from aggregator.pulls.files.scratch import find_scratch
-from aggregator.pulls.fix import Change, Checked, Checkout, Fix, is_about_packages
+from aggregator.pulls.fix import Change, Checked, Checkout, Comparison, Fix, is_about_packages
 from aggregator.pulls.fixers.engine import complete_task
 from node.sandbox.connection import Connection
 from node.sandbox.start import SandboxError
@@ -26,6 +27,7 @@ from node.sandbox.start import SandboxError
 # Shares of the sandbox's time: the most for one run on the unchanged files, the least for the engine, and a reserve.
 BASELINE, ENGINE_SHARE, RESERVE = 1 / 5, 1 / 4, 1 / 30
 LATER_RUNS = 2.4  # two, which may be slower than the first one
+_FAILURES = 10  # The task of a second turn quotes at most this many tests.
 _CODE = re.compile(r"\.(?:py|[cm]?[jt]sx?)$")
 
 
@@ -128,6 +130,8 @@ async def choose_check(
         if not why:
             return check, run, ""
         failed.append((check, run, why))
+        if run.timed_out and fix.is_second_turn:
+            break  # A shorter check might lack the very test that the first turn broke.
     return failed[0]
 
 
@@ -211,12 +215,22 @@ async def compare_change(
         output=after.output,
         output_before=(before if before.red or not before.succeeded else baseline).output,
         comparison=comparison,
+        failures=_list_failures(runs, fix, comparison),
     )
     if passed:
         checked = await check_old_tests(sandbox, fix, checkout, runs, checked)
     if passed and checked.failed_before:
         checked = await trio.to_thread.run_sync(weigh_proof, checked, runs, fix.reported, checkout.files)
     return checked, after
+
+
+def _list_failures(runs: Runs, fix: Fix, comparison: Comparison | None) -> tuple[tuple[str, str], ...]:
+    """List the tests that the change breaks, and the reported tests that it has not repaired."""
+    if comparison is None:
+        return ()
+    unrepaired = find_reported(runs.baseline, fix.reported).intersection(comparison.still_red)
+    names, messages = [*comparison.broken, *sorted(unrepaired)], runs.after.red
+    return tuple((name, messages[name]) for name in names[:_FAILURES])
 
 
 def _changes_only_code(changes: tuple[Change, ...]) -> bool:

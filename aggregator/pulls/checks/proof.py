@@ -47,7 +47,8 @@ def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping
     sentence, test = (
         _find_crash(checked, runs, reported) or _find_ci_failure(checked, runs, reported) or ("", "")
     )
-    if not sentence and (reported.crashes or reported.tests):
+    misses_error = not sentence and bool(reported.crashes or reported.tests)
+    if misses_error:
         error = list_names([reported.crashes[0].type]) if reported.crashes else "error"
         doubts.append(f"no test failed with the reported {error} before the change")
     if paths := find_silencing(checked.changes, files):
@@ -63,7 +64,11 @@ def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping
         test = next(iter(_list_repaired(checked)), "")
         sentence = f"Without the change, {_name_test(test)} fails."
     proof = Proof(
-        sentence, _quote_failure(test, runs, reported), test, len(list_once(runs.after.select("passed")))
+        sentence,
+        _quote_failure(test, runs, reported),
+        test,
+        len(list_once(runs.after.select("passed"))),
+        is_weak=misses_error or bool(names),
     )
     return replace(checked, doubts=tuple(doubts), proof=proof)
 

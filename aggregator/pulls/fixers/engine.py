@@ -54,7 +54,8 @@ Its dependencies are installed, unless this error prevents it.
    Partial: what remains to be done
 
 Every file that you change or add here becomes part of a pull request. Keep other files in `$TMPDIR`.
-Do not skip, weaken or remove a test.
+Do not skip, weaken or remove a test. If an old test expects this very crash, you may update it to expect the right
+result. Say so in your explanation, because a person must approve such a change.
 
 If you are not certain of the cause, change nothing, and write what you found to `$TMPDIR/explanation`.
 

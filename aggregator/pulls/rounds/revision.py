@@ -132,6 +132,11 @@ def describe_branch(branch: Branch) -> str:
     executable = {each.path for each in branch.undo if each.executable}
     parts = [write_diff([each], old, executable) for each in branch.changes]
     parts += [f"The change of {path} is not applied. Leave that file alone." for path in branch.others]
+    return shorten_diffs(parts)
+
+
+def shorten_diffs(parts: Iterable[str]) -> str:
+    """Redact the diffs of single files, and join as much of them as fits into a task."""
     shown = (
         truncate(redact_public(each), FILE_DIFF_BYTES).rstrip("\n") for each in sorted(parts, key=len)
     )

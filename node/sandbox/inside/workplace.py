@@ -158,6 +158,7 @@ class Copy:
             "output": run["output"],
             "explanation": self.read_note("explanation"),
             "cents": int(cents) if re.fullmatch(r"[0-9]{1,9}", cents) else None,
+            "usage": self.read_note("usage"),
             "left_out": too_large,
         }
         return {"checked": checked, "rewritten": sorted(rewritten)}

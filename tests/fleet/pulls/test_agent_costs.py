@@ -87,7 +87,7 @@ def fork_server_of_agent(installed):
 
 @pytest.fixture
 def attempt(installed, fork_server_of_agent, tmp_path):
-    def run(*steps, models=((EXAMPLE, ""),), task="task", forking=True, **fields):
+    def run(*steps, models=((EXAMPLE, ""),), task="task", forking=True, usage="", **fields):
         """A step is the model's words and its command. Each has 100,000 tokens of input, and 10,000 of output."""
         script, requests, ended = iter(steps), [], threading.Event()
 
@@ -142,6 +142,7 @@ def attempt(installed, fork_server_of_agent, tmp_path):
             variables |= {
                 "TMPDIR": str(tmp_path),
                 "HOME": str(tmp_path),
+                "AGENT_USAGE": usage,
                 "PATH": f"/project/bin:{os.defpath}",
             }
             program = ("-m", "agent_program") if forking else ("-I", "-c", PROGRAM)
@@ -157,7 +158,7 @@ def attempt(installed, fork_server_of_agent, tmp_path):
                 server.shutdown()
         files = {
             name: path.read_text() if (path := tmp_path / name).exists() else None
-            for name in ("cents", "explanation")
+            for name in ("cents", "explanation", "usage")
         }
         gave_up = done.stderr.splitlines()[-1] if done.returncode else ""
         findings = read_results(done.stdout)
@@ -166,6 +167,25 @@ def attempt(installed, fork_server_of_agent, tmp_path):
         )
 
     return run
+
+
+@pytest.mark.parametrize(("name", "steps", "cents"), [(EXAMPLE, 4, "120"), (UNKNOWN, 50, None)])
+def test_both_turns_share_the_limit_on_cost_or_steps(attempt, name, steps, cents):
+    first = attempt(("", "true"), ("", FINISH), models=[(name, "")])
+    second = attempt(models=[(name, "")], usage=first.usage)
+    assert (first.steps + second.steps, second.cents, second.usage) == (steps, cents, None)
+
+
+def test_agent_that_finishes_with_its_last_money_offers_no_second_turn(attempt):
+    done = attempt(*[("", "true")] * 3, ("", FINISH))
+    assert (done.gave_up, done.usage) == ("", None)
+
+
+def test_second_turn_stays_with_the_fallback_model(attempt):
+    models = [(UNKNOWN, ""), (EXAMPLE, "")]
+    first = attempt(("", REFUSE), ("", FINISH), models=models)
+    second = attempt(("", FINISH), models=models, usage=first.usage)
+    assert second.explanation.endswith(f"; {EXAMPLE}, 2 steps, at least $0.60")
 
 
 def test_attempt_installs_the_agent_itself_if_its_toolbox_is_unusable(tmp_path):

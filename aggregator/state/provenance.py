@@ -34,10 +34,14 @@ class Provenance(msgspec.Struct, frozen=True, omit_defaults=True):
 
     commit: CommitId = ""  # at which the paths and lines apply
     path: str = ""  # This file has the failing line. It is empty if the file was not found.
-    line: int = 0
+    line: int = 0  # It is 0 for the source of a compiled file.
     changes: tuple[LastChange, ...] = ()
     comparison: ReleaseRange | None = None
     owners: tuple[str, ...] = ()  # logins, and teams as `organization/team`
+
+    @property
+    def place(self) -> str:
+        return f"{self.path}:{self.line}" if self.line else self.path
 
     @property
     def teams(self) -> tuple[str, ...]:

@@ -6,15 +6,17 @@ and the source line in the frame has the last word. In doubt there is no answer:
 """
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from itertools import takewhile
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import islice, takewhile
 from typing import NamedTuple
 
+from aggregator.issues.code.built import find_installed, find_uncompiled, read_package_path
 from aggregator.issues.text.source import find_path
 from aggregator.output.statement import is_unfinished
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature import raised_at
 from aggregator.signature.frames import APP, place_of
+from aggregator.signature.s1 import find_chain
 
 _FRAMES = 2
 _PATH_BYTES = 300  # The paths must fit into a decision.
@@ -42,7 +44,7 @@ class Candidate(NamedTuple):
 
 class FoundLine(NamedTuple):
     path: str
-    line: int
+    line: int  # It is 0 for the source of a compiled file, whose lines differ.
     is_equal: bool | None  # whether it equals the line in the stack trace; None if that is unknown
 
 
@@ -59,16 +61,61 @@ def find_own_frames(record: ErrorRecord) -> list[Frame]:
     return list(lines.values())[:_FRAMES]
 
 
+def find_installed_frames(record: ErrorRecord, paths: Collection[str]) -> list[Frame]:
+    """The two innermost lines of the program, if frames in `site-packages` match files of the repository."""
+    files = (read_package_path(frame.file) for each in record.exceptions for frame in each.frames)
+    names = {file.rpartition("/")[2] for file in files if file}
+    if not names:
+        return []
+    # A deep stack trace must not search a large repository once for each frame.
+    names.add("__init__.py")
+    paths = {path for path in paths if path.rpartition("/")[2] in names}
+    # The first cause may lie entirely inside a library, which has raised another exception for it.
+    for index in reversed(find_chain(record.exceptions, 0).causes):
+        lines = {(each.file, each.line): each for each in reversed(record.exceptions[index].frames)}
+        own = (
+            each
+            for each in lines.values()
+            if place_of(each).rank == APP or find_installed(each.file, paths)
+        )
+        if frames := list(islice(own, _FRAMES)):
+            return frames if any(read_package_path(each.file) for each in frames) else []
+    return []
+
+
+def choose_uncompiled(frame: Frame, directory: str, paths: Collection[str]) -> FoundLine | None:
+    """The source of a compiled file, if exactly one file fits. See `find_directory` for `directory`."""
+    file = "/" + frame.file.replace("\\", "/")
+
+    def is_possible(path: str) -> bool:
+        project = path.partition("src/")[0]
+        return (
+            not directory or f"/{project}" in file or directory in map(_simplify, path.split("/")[:-1])
+        )
+
+    found = list(filter(is_possible, find_uncompiled(frame.file, paths)))
+    if len(found) != 1 or len(found[0].encode(errors="replace")) > _PATH_BYTES:
+        return None
+    return FoundLine(found[0], 0, False)
+
+
 def find_candidates(frame: Frame, directory: str, paths: Iterable[str]) -> list[Candidate]:
     """The files with the name of the frame's file, the most likely first. See `find_directory` for `directory`."""
     parts = [part for part in frame.file.replace("\\", "/").split("/") if part not in ("", ".")]
     if not parts or frame.line <= 0:
         return []
+    paths = tuple(paths)
+    installed = find_installed(frame.file, paths)
     namesakes = [
         path
-        for path in paths
+        for path in installed or paths
         if path.rpartition("/")[2] == parts[-1] and len(path.encode(errors="replace")) <= _PATH_BYTES
     ]
+    if read_package_path(frame.file) and not installed:
+        # The file probably belongs to a library, so only an equal source line can make a namesake count.
+        ranks = {path: _rank(path.split("/"), parts, directory) for path in namesakes if frame.source}
+        found = [Candidate(path, rank._replace(fitting=0)) for path, rank in ranks.items()]
+        return sorted(found, key=lambda each: each.rank, reverse=True)
     package = _read_package(frame.module, parts[-1])
     found = _find_in_package(package, directory, namesakes) if package else []
     if not found:

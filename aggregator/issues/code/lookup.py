@@ -21,8 +21,10 @@ from aggregator.issues.code.files import (
     Candidate,
     FoundLine,
     choose_line,
+    choose_uncompiled,
     find_candidates,
     find_directory,
+    find_installed_frames,
     find_own_frames,
 )
 from aggregator.issues.code.owners import LOCATIONS, find_owners
@@ -53,15 +55,25 @@ def find_provenance(
     is_wanted = settings.stack_trace or settings.code_owners
     frames = (yield from ask(Compute(partial(find_own_frames, sample)))) if sample and is_wanted else []
     tree, service = Tree(), sample.service if sample else ""
+    installed = list[Frame]()
     if sample and any(frame.file and frame.line > 0 for frame in frames):
         tree = (yield from _ask_or_none(ReadTree(repository, sample.release, service))) or tree
+        installed = yield from ask(Compute(partial(find_installed_frames, sample, tree.paths)))
     directory = yield from ask(Compute(partial(find_directory, service, tree.paths)))
     candidates = yield from ask(
-        Compute(lambda: [(frame, find_candidates(frame, directory, tree.paths)) for frame in frames])
+        Compute(
+            lambda: [
+                (frame, find_candidates(frame, directory, tree.paths)) for frame in installed + frames
+            ]
+        )
+    )
+    sources = yield from ask(
+        Compute(lambda: [choose_uncompiled(frame, directory, tree.paths) for frame, _ in candidates])
     )
 
     expressions = _list_files(tree, candidates)
-    expressions += _CODEOWNERS if settings.code_owners and candidates and candidates[0][1] else ()
+    has_files = any(sources) or any(found for _, found in candidates)
+    expressions += _CODEOWNERS if settings.code_owners and has_files else ()
     refs = [list_refs(restore_release(release, sample), service) for release in releases]
     if all(refs):
         expressions += [*refs[0], *refs[1]]
@@ -69,6 +81,11 @@ def find_provenance(
     objects: Mapping[str, GitObject] = ((yield from _ask_or_none(call)) if expressions else None) or {}
 
     lines = yield from ask(Compute(partial(_choose_lines, tree, directory, candidates, objects)))
+    lines = [
+        line if line and line.is_equal else source or line
+        for line, source in zip(lines, sources, strict=True)
+    ]
+    lines = _prefer_installed(lines[: len(installed)], lines[len(installed) :])
     found = Provenance()
     if failing := lines[0] if lines else None:
         owners = yield from ask(Compute(partial(_read_owners, objects, failing.path)))
@@ -112,6 +129,17 @@ def _choose_lines(
         texts = {path: file.text for path, file in files.items() if file and file.text is not None}
         lines.append(choose_line(frame, found, texts, may_guess=may_guess))
     return lines
+
+
+def _prefer_installed(
+    installed: Sequence[FoundLine | None], usual: Sequence[FoundLine | None]
+) -> Sequence[FoundLine | None]:
+    """A library may only resemble a file of the repository, so a differing line never replaces a confirmed line."""
+    found = [line for line in installed if line]
+    is_confirmed = any(line and line.is_equal for line in usual)
+    if not found or (is_confirmed and found[0].is_equal is False):
+        return usual
+    return found
 
 
 def _read_owners(objects: Mapping[str, GitObject], path: str) -> tuple[str, ...]:

@@ -15,7 +15,8 @@ _WITHOUT_BACKLINK = "https://redirect.github.com/"
 
 
 def line_url(repository_url: str, commit: str, path: str, line: int, view: str = "blob") -> str:
-    return f"{repository_url}/{view}/{commit}/{quote(path)}#L{line}"
+    url = f"{repository_url}/{view}/{commit}/{quote(path)}"
+    return f"{url}#L{line}" if line else url
 
 
 def comparison_url(repository_url: str, comparison: ReleaseRange) -> str:
@@ -25,7 +26,7 @@ def comparison_url(repository_url: str, comparison: ReleaseRange) -> str:
 def link_line(found: Provenance, repository_url: str) -> str:
     """A link to the failing line. It is empty if the file was not found."""
     url = line_url(repository_url, found.commit, found.path, found.line)
-    return found.path and f"[{code_span(f'{found.path}:{found.line}')}]({url})"
+    return found.path and f"[{code_span(found.place)}]({url})"
 
 
 def describe_changes(found: Provenance, repository_url: str) -> str:

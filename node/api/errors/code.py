@@ -28,7 +28,7 @@ def describe_code(shared: SharedState, group: str, repository: str, site: str) -
         for each in found.changes
     ]
     return CodeFacts(
-        place=found.path and f"{found.path}:{found.line}",
+        place=found.place,
         url=found.path and line_url(url, found.commit, found.path, found.line),
         commits=commits,
         comparison=f"{release} with {shorten_release(comparison.previous)}" if comparison else "",

@@ -335,3 +335,42 @@ async def test_pull_request_of_another_repository_is_not_named(shop, monkeypatch
     monkeypatch.setattr(git_objects, "merged_by", with_upstream)
     (change,) = await shop.world.github().perform(ReadBlame(SHOP, shop.new, (("shop/cart.py", 2),)))
     assert (change.commit, change.pull) == (shop.old, expected)
+
+
+PACKAGES = "/venv/lib/python3.12/site-packages"
+INSTALLED = [replace(each, file=each.file.replace("/srv", PACKAGES), in_app=None) for each in FRAMES]
+LIBRARY = Frame("get", "rates.table", f"{PACKAGES}/rates/table.py", 1, None, "raise KeyError(key)")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("frames", "cause"),
+    [(INSTALLED, []), ([FRAMES[0], *INSTALLED], []), (INSTALLED, [LIBRARY])],
+    ids=["installed", "launcher", "cause"],
+)
+async def test_installed_program_that_fails_in_a_library_gets_its_link_and_commits(shop, frames, cause):
+    shop.see("1.1", [*frames, LIBRARY])
+    if cause:
+        shop.sample.exceptions.append(ExceptionInfo("OSError", link="cause", frames=cause))
+    assert Reason.CREATED in await shop.file(1)
+    body = (await shop.world.issues())[-1]["body"]
+    assert f"/blob/{shop.new}/shop/cart.py#L2)" in body
+    assert len(list_changes(body)) == 2
+
+
+@pytest.mark.long
+async def test_library_that_only_resembles_a_file_does_not_take_the_link(shop):
+    sha = await shop.commit({"shop/rates/table.py": "RATES = {}\n"})
+    assert f"/blob/{sha}/shop/cart.py#L2)" in (await shop.crash(sha, [*FRAMES, LIBRARY]))["body"]
+
+
+@pytest.mark.long
+async def test_compiled_program_gets_its_owner_and_a_link_without_a_line(shop):
+    sha = await shop.commit({"src/cart.ts": "export {};\n", "CODEOWNERS": "/src/ @acme/web\n"})
+    body = (await shop.crash(sha, [Frame("total", "", "/app/dist/cart.js", 40)]))["body"]
+    url = f"https://github.com/{SHOP}/blob/{sha}/src/cart.ts"
+    assert f"[`src/cart.ts`]({url})" in body
+    assert "`acme/web`" in body
+    assert not list_changes(body)
+    code = describe_code(shop.state.shared, name(1), SHOP, "https://github.com")
+    assert (code.place, code.url) == ("src/cart.ts", url)

@@ -7,7 +7,14 @@ from hypothesis import given
 from msgspec.msgpack import encode
 
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.issues.code.files import choose_line, find_candidates, find_directory, find_own_frames
+from aggregator.issues.code.files import (
+    choose_line,
+    choose_uncompiled,
+    find_candidates,
+    find_directory,
+    find_installed_frames,
+    find_own_frames,
+)
 from aggregator.issues.code.owners import find_owners
 from aggregator.issues.text.provenance_text import describe_changes
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
@@ -241,3 +248,48 @@ def test_largest_record_fits_into_a_decision():
     comparison = ReleaseRange("r" * 200, "r" * 200, commit, commit)
     found = Provenance(commit, path, 2**40, (largest, largest), comparison, ("o" * 100,) * 8)
     assert len(encode(found)) < DECISION_BYTES - 400
+
+
+@pytest.mark.parametrize(
+    ("file", "paths", "expected"),
+    [
+        ("/app/dist/tax.js", "src/tax.ts src/eu/tax.ts tax.js examples/a/src/tax.ts", "src/tax.ts"),
+        ("file:///app/dist/esm/eu/tax.mjs", "src/eu/tax.mts", "src/eu/tax.mts"),
+        ("C:\\app\\build\\src\\tax.js", "server/src/tax.tsx", "server/src/tax.tsx"),
+        ("/var/lib/app/dist/lib/tax.js", "src/lib/tax.ts src/tax.ts", "src/lib/tax.ts"),
+        ("/app/dist/lib/tax.js", "src/tax.ts", None),
+        ("/app/lib/tax.js", "src/tax.js", "src/tax.js"),
+        ("/app/dist/tax.js", "billing/src/tax.ts mail/src/tax.ts", "billing/src/tax.ts"),
+        ("/app/dist/billing/tax.js", "api/src/billing/tax.ts", "api/src/billing/tax.ts"),
+        ("/app/libs/a/dist/tax.js", "libs/a/src/tax.ts billing/src/tax.ts", "libs/a/src/tax.ts"),
+        ("/app/libs/a/dist/tax.js", "libs/b/src/tax.ts", None),
+        ("/app/dist/tax.js", "billing/src/main.ts mail/src/tax.ts", None),
+        ("/app/dist/tax.js", "a/src/tax.ts b/src/tax.ts", None),
+        ("/app/dist/tax.js", "src/tax.ts src/tax.tsx", None),
+        ("/app/dist/tax.js", "src/tax.ts dist/tax.js", None),
+        ("/app/node_modules/vat/dist/tax.js", "src/tax.ts", None),
+    ],
+)
+def test_compiled_file_has_a_source_if_exactly_one_fits(file, paths, expected):
+    directory = find_directory("billing", paths.split())
+    found = choose_uncompiled(Frame(file=file, line=7), directory, paths.split())
+    assert found == (expected and (expected, 0, False))
+
+
+@pytest.mark.parametrize(
+    ("file", "paths", "is_own"),
+    [
+        ("/venv/site-packages/shop/db.py", "services/a/src/shop/db.py", True),
+        ("C:\\venv\\Lib\\site-packages\\shop-1.0.egg\\shop\\db.py", "shop/db.py", True),
+        ("/usr/lib/python3/dist-packages/shop.py", "shop.py", True),
+        ("/venv/site-packages/orm/utils/db.py", "utils/db.py", False),
+        ("/venv/site-packages/orm/db.py", "shop/__init__.py shop/orm/db.py", False),
+        ("/venv/site-packages/orm/db.py", "tests/orm/db.py vendor/orm/db.py", False),
+    ],
+)
+def test_installed_frame_must_match_with_its_whole_package_path(file, paths, is_own):
+    raised = ExceptionInfo("KeyError", frames=[Frame("run", "", file, 2)])
+    record = ErrorRecord(message="id", exceptions=[raised])
+    assert bool(find_installed_frames(record, paths.split())) is is_own
+    if not is_own:
+        assert find(file, dict.fromkeys(paths.split(), OTHER)) is None

@@ -97,6 +97,7 @@ class Reported(msgspec.Struct, frozen=True):
     # The repository's files in the stack trace, the innermost first, each with its line. A line that has moved is 0.
     places: tuple[tuple[str, int], ...] = ()
     commit: str = ""  # on which CI failed
+    properties: tuple[str, ...] = ()  # A test must fail with these quoted names of `crashes`.
 
 
 class Toolbox(msgspec.Struct, frozen=True):

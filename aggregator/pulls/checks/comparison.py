@@ -106,7 +106,10 @@ def shows_reported(run: CheckRun, reported: Reported) -> bool:
     named = filter(None, map(_split_name, reported.tests))
     return (
         _shows_error(run.searched, reported)
-        or any(count_crash(each, run.searched, any_runner=True) for each in telling)
+        or any(
+            count_crash(each, run.searched, any_runner=True, properties=reported.properties)
+            for each in telling
+        )
         or any(words <= line for words in named for line in failures)
     )
 
@@ -145,7 +148,11 @@ def compare_runs(
     )
     named, red_before = find_reported(baseline, reported), before.red
     named |= {
-        name for name in was_red if any(count_crash(each, was_red[name]) for each in reported.crashes)
+        name
+        for name in was_red
+        if any(
+            count_crash(each, was_red[name], properties=reported.properties) for each in reported.crashes
+        )
     }
     unloaded, unloaded_before = (
         _prefixes(baseline.select("unloaded")),

@@ -1,10 +1,10 @@
 """Whether a text shows the reported exception: its type and its message, apart from quoted values and numbers."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from aggregator.pulls.fix import Crash
-from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo
+from aggregator.pulls.fix import Crash, find_file
+from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame
 
 _READ_CHARS, _COMPARED_CHARS = 1000, 100  # of a message, with and without its values
 _VALUE = re.compile(
@@ -14,6 +14,11 @@ _VALUE = re.compile(
 )
 _HINT = re.compile(r"\. Did you (?:mean|forget).*| \[recovered.*")  # only a printed trace has it
 _ATTRIBUTE = re.compile(r"(?<=has no attribute )'(\w+)'")  # a name in the code, and no value
+# These are the ways in which Node, Firefox, Safari, Bun and Ruby quote the name of a property or a method.
+_PROPERTY = re.compile(
+    r"""\b(?:reading|setting|evaluating|property|method) \\?['"`](?:[^'"]{0,200}\.)?([\w$#]++)[?!=]?\\?['"]"""
+)
+_AFTER_DOT = re.compile(r"(?<!\.)\.\s*+((?!\d)[\w$#]+)")
 _HIDDEN = re.compile(r"\[(?:redacted|email|card|cut)\]|…")
 
 # The ways in which runners print an exception. NAME stands for its type, and the group is its message.
@@ -66,6 +71,41 @@ def _first_line(message: str) -> str:
     return message.strip().partition("\n")[0][:_READ_CHARS]
 
 
+def list_properties(records: Iterable[ErrorRecord], files: Mapping[str, str]) -> tuple[str, ...]:
+    """The quoted names in the messages that are part of the code, such as `city` for the line `address.city`.
+
+    Any other name may be a value, as in `users[name]`, and a test is free to choose another value.
+    """
+    names = list[str]()
+    for record in records:
+        for index, exception in enumerate(record.exceptions):
+            message = _first_line(record.message_of(index))
+            if not (name := _read_property(message)):
+                continue
+            line = _read_failing_line(exception.frames, files)
+            # The name in `const { city } = address` follows no dot, but Node never quotes a computed name there.
+            if name in _AFTER_DOT.findall(line) or message.startswith("Cannot destructure property"):
+                names.append(name)
+    return tuple(dict.fromkeys(names))
+
+
+def _read_property(message: str) -> str:
+    found = _PROPERTY.search(message)
+    return found[1] if found else ""
+
+
+def _read_failing_line(frames: list[Frame], files: Mapping[str, str]) -> str:
+    """Most stack traces of JavaScript have no source, so the line then comes from the repository."""
+    if not frames:
+        return ""
+    frame = frames[-1]
+    if frame.source:
+        return frame.source
+    path = find_file(frame.file, files)
+    lines = files[path].split("\n") if path else []
+    return lines[frame.line - 1] if 0 < frame.line <= len(lines) else ""
+
+
 def mask_values(message: str) -> str:
     """The words of a message that are the same in each occurrence."""
     bare = _VALUE.sub(" ", _ATTRIBUTE.sub(r"\1", _HINT.sub("", message[:_READ_CHARS])))
@@ -79,14 +119,30 @@ def choose_keyword(crash: Crash) -> str:
     return max(phrases, key=len, default=crash.type)[:_COMPARED_CHARS]
 
 
-def count_crash(crash: Crash, text: str, any_runner: bool = False) -> int:
-    """How often `text` shows it. With `any_runner`, other words may precede the type."""
+def count_crash(
+    crash: Crash, text: str, any_runner: bool = False, properties: Collection[str] = ()
+) -> int:
+    """How often `text` shows it. With `any_runner`, other words may precede the type.
+
+    If the crash names one of `properties`, the text must name the same property.
+    """
     known, *hidden = _HIDDEN.split(crash.message)
     wanted = mask_values(known)
     if not wanted and crash.type in ("", "Error"):
         return 0
-    found = map(mask_values, _find_messages(crash.type, text, any_runner))
+    messages = _find_messages(crash.type, text, any_runner)
+    if (name := _read_property(crash.message)) in properties:
+        messages = (each for each in messages if _read_property(each) == name)
+    found = map(mask_values, messages)
     return sum(each.startswith(wanted) if hidden else each == wanted for each in found)
+
+
+def shows_exactly(crash: Crash, text: str) -> bool:
+    """Whether `text` has the message with the reported values. One line of a runner's output is enough."""
+    message = _HINT.sub("", crash.message)
+    # `node --test` prints the type in a later line, so a single line reads like a plain `Error`.
+    found = (each for name in (crash.type, "Error") for each in _find_messages(name, text, True))
+    return any(_HINT.sub("", each).strip() == message for each in found)
 
 
 def _find_messages(name: str, text: str, any_runner: bool) -> Iterator[str]:

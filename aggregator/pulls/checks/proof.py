@@ -17,7 +17,7 @@ from aggregator.pulls.checks.comparison import (
     list_once,
     shows_reported,
 )
-from aggregator.pulls.checks.crash import choose_keyword, count_crash
+from aggregator.pulls.checks.crash import choose_keyword, count_crash, shows_exactly
 from aggregator.pulls.checks.handlers import find_silencing
 from aggregator.pulls.checks.judge import describe_edit, list_names
 from aggregator.pulls.fix import Change, Checked, Crash, Proof, Reported
@@ -90,6 +90,9 @@ def _quote_failure(test: str, runs: Runs, reported: Reported) -> str:
     run = runs.baseline if runs.before.succeeded else runs.before
     lines = run.searched.strip().splitlines()
     keywords = [*map(choose_keyword, reported.crashes), *reported.lines, *reported.tests]
+    exact = (
+        at for crash in reported.crashes for at, line in enumerate(lines) if shows_exactly(crash, line)
+    )
     showing = (
         at
         for word in keywords
@@ -97,20 +100,20 @@ def _quote_failure(test: str, runs: Runs, reported: Reported) -> str:
         if word in line and not _PASSED.match(line)
     )
     failing = (at for at, line in enumerate(lines) if _FAILED.search(line))
-    at = next(chain(showing, failing), len(lines) - _LINES_AFTER)
+    at = next(chain(exact, showing, failing), len(lines) - _LINES_AFTER)
     return "\n".join(lines[max(0, at - _LINES_BEFORE) : at + _LINES_AFTER])
 
 
 def _find_crash(checked: Checked, runs: Runs, reported: Reported) -> tuple[str, str] | None:
     """A sentence, and the test that it names."""
     for crash in reported.crashes:
-        if (test := _find_witness(checked, runs, crash)) is not None:
+        if (test := _find_witness(checked, runs, crash, reported.properties)) is not None:
             error = list_names([crash.type])
             return f"Without the change, {_name_test(test)} fails with the reported {error}.", test
     return None
 
 
-def _find_witness(checked: Checked, runs: Runs, crash: Crash) -> str | None:
+def _find_witness(checked: Checked, runs: Runs, crash: Crash, properties: Sequence[str]) -> str | None:
     """The test that failed with this exception before the change. It is empty if only the output shows the failure."""
     _, before, after = runs
     new_names = {name for each in checked.changes for name in _DEFINITION.findall(each.text)}
@@ -119,13 +122,14 @@ def _find_witness(checked: Checked, runs: Runs, crash: Crash) -> str | None:
     def count(text: str, any_runner: bool = False) -> int:
         # A call of a method that the change adds looks like any other AttributeError.
         text = _MISSING_NAME.sub(lambda line: "" if line[1] in new_names else line[0], text)
-        return count_crash(crash, text, any_runner)
+        return count_crash(crash, text, any_runner, properties)
 
     repaired = _list_repaired(checked)
     crashed = [name for name, message in before.red.items() if count(message)]
     unloaded = tuple(before.select("unloaded").keys() & crashed)
     if names := [name for name in repaired if name in crashed or name.startswith(unloaded)]:
-        return names[0]
+        exact = (name for name in names if name in crashed and shows_exactly(crash, before.red[name]))
+        return next(exact, names[0])
     if not before.succeeded:
         is_gone = count(before.searched, True) > count(after.searched, True)
         return "" if is_gone else None

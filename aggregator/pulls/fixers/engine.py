@@ -15,7 +15,7 @@ from aggregator.github import Issue
 from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.agent.guides import describe_guides
 from aggregator.pulls.checks.comparison import TEST_PATH
-from aggregator.pulls.checks.crash import list_crashes
+from aggregator.pulls.checks.crash import list_crashes, list_properties
 from aggregator.pulls.failed_job import describe_job, find_program_errors
 from aggregator.pulls.fix import Fix, Reported, find_files
 from aggregator.records.hangs import describe_other_stacks
@@ -139,6 +139,7 @@ def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord], files: Mappin
         lines=tuple(line[:_LONGEST] for line in lines[:_NAMES]),
         tests=job.tests if job else (),
         crashes=list_crashes(errors)[:_NAMES],
+        properties=list_properties(errors, files),
         from_ci=job is not None,
         places=_find_places(errors, files),
         commit=job.commit if job and _COMMIT.fullmatch(job.commit) else "",

@@ -8,7 +8,7 @@ from aggregator.pulls.checks.crash import count_crash, list_crashes
 from aggregator.pulls.checks.handlers import find_silencing
 from aggregator.pulls.checks.proof import Runs, weigh_old_tests, weigh_proof
 from aggregator.pulls.fix import Change, Checked, Comparison, Crash, Reported
-from aggregator.pulls.fixers.engine import describe
+from aggregator.pulls.fixers.engine import describe, engine_fix
 from aggregator.pulls.proposing.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from node.pulls.classifier import load_model
@@ -128,3 +128,55 @@ def test_old_test_inside_a_new_comment_counts_as_removed():
         Checked(True, True, tests, ""), tests, Runs(green, green, green), green, {"a.test.js": old}
     )
     assert weighed.doubts == ("it skips or removes the test `b`",)
+
+
+READING = "Cannot read properties of undefined (reading '%s')"
+
+
+def weigh_failures(message, before, line="", source=""):
+    """Weigh a change that repairs everything in `before`, for a crash in this line of the repository."""
+    frames = [Frame(file="/app/mail.js", line=2, source=source)]
+    record = ErrorRecord(message=message, exceptions=[ExceptionInfo("TypeError", frames=frames)])
+    files = {"mail.js": f"user.zip1;\n{line}\n"}
+    reported = engine_fix(("true",), ("true",), record, files=files).reported
+    checked = Checked(True, True, (), "", comparison=Comparison(repaired=tuple(before.red)))
+    return weigh_proof(checked, Runs(CheckRun(True), before, CheckRun(True)), reported, files)
+
+
+def fail_with(*messages):
+    return CheckRun(True, tests={each: Result("error", f"TypeError: {each}") for each in messages})
+
+
+@pytest.mark.parametrize(
+    ("message", "line", "is_code"),
+    [
+        (READING, "return user.home.zip1;", True),
+        (READING, "  .zip1()", True),
+        (READING, "return homes[key];", False),
+        (READING, "return homes[zip1].zip10;", False),
+        (READING, "return [...zip1, homes[key]];", False),
+        (READING, "", False),
+        ("Cannot set properties of null (setting '%s')", "home.zip1 = 1;", True),
+        ("Cannot read property '%s' of undefined", "home.zip1", True),
+        ("Cannot destructure property '%s' of 'home' as it is null.", "const { zip1 } = home;", True),
+        ("undefined is not an object (evaluating 'user.home.%s')", "user.home.zip1", True),
+        ("undefined method `%s' for nil", "home.zip1", True),
+        ("unknown field '%s'", "throw unknown(home.zip1);", False),
+    ],
+)
+def test_property_must_match_if_the_failing_line_names_it(message, line, is_code):
+    for place in ({"line": line}, {"source": line}):
+        assert not weigh_failures(message % "zip1", fail_with(message % "zip1"), **place).doubts
+        assert (
+            bool(weigh_failures(message % "zip1", fail_with(message % "zip2"), **place).doubts)
+            is is_code
+        )
+
+
+def test_failure_with_the_exact_message_is_quoted():
+    messages = ["no row 12", "no row 1", "no row 3"]
+    assert weigh_failures("no row 1", fail_with(*messages)).proof.failure == "TypeError: no row 1"
+    assert weigh_failures("no row 9", fail_with(*messages)).proof.failure == "TypeError: no row 12"
+    for form in ("  error: '%s'\n  name: 'TypeError'\n", "  TypeError [Error]: %s\n"):
+        output = "".join(form % each + "    at run\n" * 10 for each in messages)
+        assert form % "no row 1" in weigh_failures("no row 1", CheckRun(False, output)).proof.failure

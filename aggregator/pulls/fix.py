@@ -140,6 +140,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     other_checks: tuple[Command, ...] = ()  # the first one that can run replaces a `check` that cannot
     reported: Reported = Reported()
     toolbox: Toolbox | None = None
+    fallback_note: str = ""  # The description gets this note if `check` cannot run and is replaced.
     is_second_turn: bool = False  # The engine corrects its own change, which is in `changes`.
 
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from aggregator.commands import Command
 from aggregator.pulls.checks.comparison import CheckRun
+from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.fix import Change, Checked, Fix, Load
 from aggregator.text import UNREADABLE, brief
 from node.sandbox.start import SandboxError
@@ -91,7 +92,7 @@ class Connection:
         return await self._run("run", commands=commands, as_project=as_project)
 
     async def run_tests(self, commands: Sequence[Command], seconds: float | None = None) -> CheckRun:
-        return await self._run("run_tests", commands=commands, seconds=seconds)
+        return await self._run("run_tests", commands=add_pip_upgrade(commands), seconds=seconds)
 
     async def load(self, load: Load) -> str:
         """The output if the file does not load."""

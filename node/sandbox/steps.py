@@ -88,6 +88,7 @@ async def check_engine(
         return replace(
             nothing, cannot_run=why, check=check, tests_run=count, output_before=baseline.output
         )
+    notes = () if check == fix.check else (fix.fallback_note,)
     fix = replace(fix, task=complete_task(fix, check, list(baseline.red)), check=(*check, *extra))
     if check[0] in fix.other_checks:  # those before it cannot run
         fix = replace(fix, other_checks=fix.other_checks[fix.other_checks.index(check[0]) + 1 :])
@@ -97,7 +98,11 @@ async def check_engine(
         edited.output.strip().rpartition("\n")[2] or "it ended with an error, and printed nothing"
     )
     edited = replace(
-        edited, check=check, tests_run=count, gave_up="" if edited.passed_after else last_line
+        edited,
+        check=check,
+        tests_run=count,
+        notes=notes,
+        gave_up="" if edited.passed_after else last_line,
     )
     kept = {each.path for each in fix.changes}
     scratch = await trio.to_thread.run_sync(

@@ -59,8 +59,10 @@ def guess_checks(files: Mapping[str, str], path: str = "") -> Iterator[str]:
     for line in _guess_lines(own, path):
         if versions.get("yarn", "1").partition(".")[0] != "1":  # Yarn 2 refuses this option.
             line = line.replace("yarn install --frozen-lockfile", "yarn install")
-        used = f"{line}\n{own['Makefile']}" if line == "make test" else line
-        tools = prepare_tools(used.partition("pip install -q ")[0] or "pip", versions)
+        used = (
+            f"{line}\n{own['Makefile']}" if line == "make test" else line.partition("pip install -q ")[0]
+        )
+        tools = prepare_tools(used or "pip", versions)
         yield "\n".join([*tools, *([f"cd {quote('./' + folder)}"] if folder else []), line])
 
 

@@ -28,8 +28,7 @@ class Suggestion(NamedTuple):
 
 def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python: str = "") -> Suggestion:
     """The lines of the workflow, then guesses. `python`: a version that the machine has. Call it in a thread."""
-    frames = record.exceptions[0].frames if record and record.exceptions else []
-    path = next(filter(None, find_files((each.file for each in reversed(frames)), files)), "")
+    path = _find_failing_file(files, record)
     wanted = Wanted(path, read_facts(record) if record else None, python)
     runs = rank_runs(files, wanted)
     safe = [each for each in runs if not each.has_services]
@@ -40,6 +39,21 @@ def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python:
     scripts = [*(each.run.write_script() for each in safe[:1]), *guesses]
     usable = [each for each in dict.fromkeys(scripts) if len(each) <= SCRIPT_CHARS and "\0" not in each]
     return Suggestion(tuple(usable[:CHECKS]), _choose_pythons(files, runs, wanted))
+
+
+def _find_failing_file(files: Mapping[str, str], record: ErrorRecord | None) -> str:
+    frames = record.exceptions[0].frames if record and record.exceptions else []
+    return next(filter(None, find_files((each.file for each in reversed(frames)), files)), "")
+
+
+def describe_fallback(script: str, files: Mapping[str, str], record: ErrorRecord | None) -> str:
+    """The note for a draft if a guess replaces this suggested script. It is empty if the script is a guess itself."""
+    if script in guess_checks(files, _find_failing_file(files, record)):
+        return ""
+    return (
+        "The check from the project's workflow cannot run in the sandbox, so a guessed check took its place. "
+        "It may run other tests than CI does."
+    )
 
 
 def suggest_check(files: Mapping[str, str]) -> str:

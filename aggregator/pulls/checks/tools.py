@@ -1,8 +1,10 @@
 """The lines that give a script what a runner of GitHub and its setup actions would: an environment and tools."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from shlex import join, quote
+
+from aggregator.commands import Command
 
 VENV = 'python3 -m venv "$TMPDIR/tests"\n. "$TMPDIR/tests/bin/activate"'
 # They get an environment of their own, because they remove packages from that of the tests.
@@ -24,11 +26,26 @@ _TOOLS_PIP = '"$TMPDIR/tools/bin/pip"'
 _PIP_INSTALL = re.compile(r"(?:python3? -I?m )?pip3?(?: -\S+)* install (.*)")
 # An option with its value, or one word.
 _ARGUMENT = re.compile(
-    r"""(?:(?:-[cefir]|--(?:constraint|editable|requirement|find-links|[\w-]*index-url)) )?(?:'[^']*'|"[^"]*"|\S)+"""
+    r"(?:(?:-[cefir]|--(?:constraint|editable|group|requirement|find-links|[\w-]*index-url)) )?"
+    r"""(?:'[^']*'|"[^"]*"|\S)+"""
 )
 # A plugin would bring Poetry along.
 _MANAGER = re.compile(rf"""(?i)['"]?(?:{"|".join(MANAGERS)}|poetry[-_](?!core)[\w-]+)(?![\w./-])""")
-_OPTION = re.compile(r"-(?![er]|-editable|-requirement)")
+_OPTION = re.compile(r"-(?![er]|-editable|-group|-requirement)")
+# Pip knows `--group` since 25.1. Other checks keep their pip, because a newer pip refuses some old packages.
+_UPGRADE_PIP = "pip install -q 'pip>=25.1'"
+_INSTALLS_GROUP = re.compile(
+    r"""(?i)(?<!\buv )\bpip[\d.]{0,5}[)}"]{0,2}(?: -\S{1,80}){0,5} +install\b(?:\\\n|[^\n;&|#]){0,500}?\s--group\b"""
+)
+
+
+def add_pip_upgrade(commands: Sequence[Command]) -> Sequence[Command]:
+    """Give an operator's check a pip that knows `--group`, if it needs one. A suggested check upgrades its own pip."""
+    text = "\n".join(" ".join(command) for command in commands)
+    if _UPGRADE_PIP in text or not _INSTALLS_GROUP.search(text):
+        return commands
+    # The check may bring another pip, so it also runs if the upgrade fails.
+    return (("sh", "-c", f"{_UPGRADE_PIP} || true"), *commands)
 
 
 def separate_managers(command: str) -> list[str]:
@@ -56,6 +73,8 @@ def prepare_tools(script: str, versions: Mapping[str, str]) -> Iterator[str]:
 
     if PYTHON.search(script):
         yield VENV
+        if _INSTALLS_GROUP.search(script):
+            yield _name_on_failure(_UPGRADE_PIP, "pip>=25.1")
     managers = [pin(name) for name in MANAGERS if name in used]
     if managers or _TOOLS_PIP in script:
         yield 'python3 -m venv "$TMPDIR/tools"'

@@ -16,7 +16,7 @@ from aggregator.github import Call, Head, Issue, OldFile
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Cause, classify, text_of
 from aggregator.pulls.causes.own import describe_category
-from aggregator.pulls.checks.suggest import Suggestion, suggest, why_unsafe
+from aggregator.pulls.checks.suggest import Suggestion, describe_fallback, suggest, why_unsafe
 from aggregator.pulls.comments.requests import read_errors
 from aggregator.pulls.failed_job import FIX_IS_OFF, why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Fix, NoFix, script
@@ -170,6 +170,9 @@ class Fixing(NamedTuple):
             files.checkout.files,
         )
         fix = _add_category(fix, own)
+        if len(checks) > 1:
+            note = describe_fallback(suggestion.scripts[0], files.checkout.files, evidence.record)
+            fix = replace(fix, fallback_note=note)
         return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
 
     def plan_second_fix(

@@ -6,7 +6,8 @@ import subprocess
 import pytest
 
 from aggregator.pulls.checks.expressions import UNKNOWN, expand
-from aggregator.pulls.checks.suggest import suggest, suggest_check
+from aggregator.pulls.checks.suggest import describe_fallback, suggest, suggest_check
+from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.checks.workflows import Wanted, rank_runs
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 
@@ -285,3 +286,34 @@ def test_yarn_comes_from_the_package_that_has_its_version(manager, lock, package
     check = suggest_check({"package.json": manifest, "yarn.lock": lock})
     assert f" {package} ||" in check
     assert ("--frozen-lockfile" in check) is package.startswith(("yarn@1", "yarn@latest"))
+
+
+@pytest.mark.parametrize(
+    ("install", "is_upgraded"),
+    [
+        ("pip install . --group dev", True),
+        ("pip install -q --group dev", True),
+        ("python3.12 -m pip -q install \\\n  --group=dev", True),
+        ("uv pip install --group dev", False),
+        ("pip install uv && uv sync --group dev", False),
+        ("pip install .\npytest --group 1", False),
+        ("pip install .  # without --group", False),
+    ],
+)
+def test_pip_is_upgraded_only_for_a_dependency_group(install, is_upgraded):
+    make = {"Makefile": f"test:\n\t{install}\n\tpytest\n"}
+    for files in (project(test=job(install, "pytest")), project(test=job("make test")) | make, make):
+        script = suggest_check(files)
+        assert ("pip>=25.1" in script) is is_upgraded
+        assert len(add_pip_upgrade([("sh", "-ec", script)])) == 1
+    assert len(add_pip_upgrade([("sh", "-ec", install)])) == 1 + is_upgraded
+
+
+def test_dependency_group_stays_out_of_the_environment_of_a_package_manager():
+    found = commands(project(test=job("pip install uv --group dev", "pytest")))
+    assert found[:2] == ['"$TMPDIR/tools/bin/pip" install uv', "pip install --group dev"]
+
+
+def test_only_the_replacement_of_a_workflow_is_noted():
+    for files, is_noted in ((project(test=job("pytest")), True), (project(), False)):
+        assert bool(describe_fallback(suggest_check(files), files, None)) is is_noted

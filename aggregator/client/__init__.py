@@ -23,7 +23,7 @@ Running programs load these files after an upgrade, so they never move. Each top
 - facts about the machine and the packages: machine, disks, packages
 - hangs: progress, watchdog, stacks, awaits, hang_report, hang; for `exec`: silence
 - delivery: worker, sender, handover, outbox, spool, transport, connection
-- `aggregator exec`: exec, relay, job, ending, slurm_job, python_names, reported, shown
+- `aggregator exec`: exec, relay, exit_status, job, ending, slurm_job, python_names, reported, shown
 - `exec` with a schedule: check_in, time_zone
 - `exec` in a unit: main_process, notify_relay, witness, cgroup
 - `aggregator follow`: follow, folding, excerpt, dry_run, journal_tail, cursor

@@ -2,6 +2,7 @@
 
 The command inherits standard input and all open descriptors. Its outputs go through this process (see `relay`).
 As the main process of a systemd unit, this process has further duties (see `main_process`).
+Most commands succeed, so the code that reports is imported only when there is something to report.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ import errno
 import os
 import signal
 import subprocess
+import sys
 import time
 
-from aggregator.client import api
 from aggregator.client.cgroup import count_memory_kills
+from aggregator.client.exit_status import BY_SIGNAL, REPORTED, as_exit_status, take_status
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, write_all
-from aggregator.client.reported import BY_SIGNAL, REPORTED, as_exit_status, mark_reported, take_status
 from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
 TYPE_CHECKING = False
@@ -94,6 +95,8 @@ def run(
     if status and (not is_stopped or (terminations and _may_be_slurm(relay))):
         try:
             if is_reported:
+                from aggregator.client.reported import mark_reported
+
                 mark_reported(own_status)  # another `aggregator exec` may have started this one
             else:
                 from aggregator.client.job import Job, read_outputs, report_job
@@ -124,7 +127,8 @@ def run(
     if own_status < 0:
         from aggregator.client.main_process import end_by_signal
 
-        api.uninstall()  # hands the report over, because a signal skips `atexit`
+        if api := sys.modules.get("aggregator.client.api"):
+            api.uninstall()  # A signal skips `atexit`, so the report must be handed over now.
         end_by_signal(-own_status)
     return exit_status
 

@@ -9,14 +9,15 @@ import contextlib
 import os
 
 from aggregator.client.capture import Answer
+from aggregator.client.exit_status import BY_SIGNAL as BY_SIGNAL
+from aggregator.client.exit_status import REPORTED as REPORTED
+from aggregator.client.exit_status import as_exit_status as as_exit_status
+from aggregator.client.exit_status import take_status as take_status
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
-
-REPORTED = "AGGREGATOR_REPORTED"  # names a file that tells `aggregator exec` that the error is reported
-BY_SIGNAL = 128
 
 
 class FinalAnswer(Answer):
@@ -44,20 +45,3 @@ def mark_reported(status: int) -> None:
             file = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
             os.write(file, str(as_exit_status(status)).encode())
             os.close(file)
-
-
-def take_status(path: str) -> int:
-    """Remove the file of a program that has reported its failure. Returns the exit status that it expected, or 0."""
-    try:
-        with open(path, "rb") as file:
-            status = file.read(9)
-        os.unlink(path)
-    except OSError:
-        return 0
-    # The file is empty if the disk was full.
-    return int(status) if status.isdigit() else 1
-
-
-def as_exit_status(status: int) -> int:
-    """As in shells: 128 + the number of a signal."""
-    return status if status >= 0 else BY_SIGNAL - status

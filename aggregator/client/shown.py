@@ -10,7 +10,7 @@ import contextlib
 import os
 from collections import deque
 
-from aggregator.client.reported import BY_SIGNAL
+from aggregator.client.exit_status import BY_SIGNAL
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

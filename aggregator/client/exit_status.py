@@ -1,0 +1,26 @@
+"""The exit status of a command, and the file in which the command says that it has reported that status.
+
+`aggregator exec` needs these after every command, so this file does not import the rest of the library.
+"""
+
+import os
+
+REPORTED = "AGGREGATOR_REPORTED"  # This variable names the file.
+BY_SIGNAL = 128
+
+
+def take_status(path: str) -> int:
+    """Remove the file of a program that has reported its failure. Returns the exit status that it expected, or 0."""
+    try:
+        with open(path, "rb") as file:
+            status = file.read(9)
+        os.unlink(path)
+    except OSError:
+        return 0
+    # The file is empty if the disk was full.
+    return int(status) if status.isdigit() else 1
+
+
+def as_exit_status(status: int) -> int:
+    """As in shells: 128 + the number of a signal."""
+    return status if status >= 0 else BY_SIGNAL - status

@@ -5,6 +5,7 @@ the verb runs, so that a query is quick, and help needs only the standard librar
 """
 
 import argparse
+import gc
 import re
 import sys
 from importlib import import_module
@@ -20,7 +21,7 @@ from node.cli.help import EVERYDAY
 from node.cli.parser import ERROR, USAGE, Verb, Verbs
 from node.cli.parser import readable as readable
 from node.pulls.cli.verbs import add_pulls
-from node.upgrade.commands import current_arguments, explain_retired
+from node.upgrade.commands import current_arguments, explain_retired, skip_places
 
 JSON_LINES = (
     "an error's name from `aggregator errors` (default: read errors as JSON lines from standard input)"
@@ -50,7 +51,7 @@ def parse_uses(given: str) -> int:
     return int(given)
 
 
-def make_parser() -> Verb:
+def _make_empty_parser() -> tuple[Verb, Verbs]:
     text = "Counts errors on every machine, and creates one GitHub issue for each bug."
     parser = Verb(prog="aggregator", description=text, allow_abbrev=False)
     parser.add_argument(
@@ -59,6 +60,19 @@ def make_parser() -> Verb:
     parser.places(default=None)
     parser.short_help = EVERYDAY
     verbs = Verbs(parser, required=False)  # `main` asks for the verb, after any mistyped option
+    return parser, verbs
+
+
+def _make_parser_for(arguments: list[str]) -> Verb:
+    """Declaring all verbs takes longer than most queries, so a query gets a parser with only its own section."""
+    parser, verbs = _make_empty_parser()
+    add_queries(verbs)
+    command, *_ = skip_places(arguments) or [""]
+    return parser if command in parser.commands else make_parser()
+
+
+def make_parser() -> Verb:
+    parser, verbs = _make_empty_parser()
     add_fleet(verbs)
     add_operation(verbs)
     add_reports(verbs)
@@ -568,14 +582,15 @@ def add_operation(verbs: Verbs) -> None:
 
 def main() -> NoReturn:
     escape_output()
-    parser = make_parser()
+    parser = _make_parser_for(sys.argv[1:])
     if retired := explain_retired(sys.argv[1:]):
         parser.exit(USAGE, f"aggregator: {retired}\n")
     options = vars(parser.parse_args(current_arguments(sys.argv[1:])))
     if "run" not in options:
         parser.print_help()
         sys.exit(USAGE)
-    verb = find(options.pop("run"))
+    is_single_query = options.get("watch") is False  # Only queries have this option.
+    verb = (_load_query if is_single_query else find)(options.pop("run"))
     if verb is show_help:
         show_help(parser, options["words"], options["every"])
     from node.cli.command import Cli, execute
@@ -598,6 +613,16 @@ def show_help(parser: Verb, words: list[str], every: bool) -> NoReturn:
         parser = parser.find_command(name) if parser.commands else parser
     parser.print_help()
     parser.exit()
+
+
+def _load_query(verb: str) -> Any:
+    """Imports create many objects and little garbage, so the collector skips them, both now and when Python exits."""
+    gc.disable()
+    try:
+        return find(verb)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def find(verb: str) -> Any:

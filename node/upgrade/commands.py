@@ -15,7 +15,7 @@ RETIRED = {
 
 def explain_retired(arguments: Sequence[str]) -> str:
     """What to use instead, if the command or one of its options is gone. Otherwise empty."""
-    command, *rest = [each.partition("=")[0] for each in _from_command(arguments)] or [""]
+    command, *rest = [each.partition("=")[0] for each in skip_places(arguments)] or [""]
     options = [each for each in rest if each.startswith("--")]
     for name in (command, *(f"{command} {each}" for each in (*rest[:1], *options))):
         if name in RETIRED:
@@ -25,11 +25,12 @@ def explain_retired(arguments: Sequence[str]) -> str:
 
 def current_arguments(arguments: Sequence[str]) -> list[str]:
     """`join -` is `join`, which reads standard input."""
-    is_join = _from_command(arguments)[:1] == ["join"]
+    is_join = skip_places(arguments)[:1] == ["join"]
     return [each for each in arguments if not (is_join and each == "-")]
 
 
-def _from_command(arguments: Sequence[str]) -> list[str]:
+def skip_places(arguments: Sequence[str]) -> list[str]:
+    """The arguments from the command on, without the options that precede it."""
     rest = list(arguments)
     while rest and rest[0].partition("=")[0] in PLACES:
         del rest[: 1 if "=" in rest[0] else 2]

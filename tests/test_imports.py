@@ -65,7 +65,7 @@ LIBRARY_CIRCLES = {
 LAYERS = (
     {"commands", "limits", "reason", "shapes", "text", "times", "steps", "upgrade"},
     {"redact", "output"},
-    {"records", "counts", "state"},
+    {"records", "counts", "rule", "state"},
     {"signature", "cluster", "github", "occurrences"},
     {"machines", "patterns", "schedules"},
     {"issues"},

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator import limits
 from aggregator.counts.day import DAY as DAY
 from aggregator.counts.day import NAMES as NAMES
 from aggregator.counts.day import SAMPLES as SAMPLES
@@ -26,7 +27,7 @@ from aggregator.counts.tally import ServiceFilter, Tally, Total, combine, group_
 from aggregator.steps import Slowly, finish
 from aggregator.upgrade.names import OldMethod
 
-KEPT_DAYS = 30
+KEPT_DAYS = limits.HISTORY_DAYS
 ROWS = 200_000  # of one user
 GROUP_ROWS = 1_500  # of one user and group, because each run of issues may add them up
 

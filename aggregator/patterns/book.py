@@ -5,8 +5,8 @@ from collections.abc import Iterable
 
 from aggregator.patterns.statement import Scope, Statement
 from aggregator.patterns.words import match_anywhere, match_whole
+from aggregator.rule import Rule
 from aggregator.state.patterns import Pattern
-from aggregator.state.rules import Rule
 
 
 def find_value(pattern: Pattern, statement: Statement) -> str | None:

@@ -7,10 +7,10 @@ from aggregator.counts.tally import clip
 from aggregator.patterns.book import PatternBook, would_end_rule
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.statement import Statement
+from aggregator.rule import Rule
 from aggregator.signature.title import make_title
 from aggregator.signature.values import Q
 from aggregator.state.patterns import TEXT_CHARS, VALUE_CHARS, VALUES, Pattern
-from aggregator.state.rules import Rule
 
 ERRORS = 10  # from which a pattern is learned
 TEXT_BYTES = 3_000  # with the type; other nodes refuse a decision of more than 4,096

@@ -11,6 +11,8 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict, 
 
 import msgspec
 
+from aggregator import limits
+from aggregator.rule import Rule
 from aggregator.state.aftermath import Aftermath
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
@@ -40,11 +42,10 @@ from aggregator.state.patterns import Pattern
 from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.returns import ReleaseReturn
-from aggregator.state.rules import Rule
 from aggregator.state.standing import Standing
 from aggregator.state.triage import Assigned, Deed, IssueLog, Labelled, Resolution
 
-MACHINE_CHARS = 64  # of a host name: what Linux allows
+MACHINE_CHARS = limits.MACHINE_CHARS
 
 Whole = Annotated[int, msgspec.Meta(ge=0, lt=2**40)]
 Stop = Literal["stop", "close"]

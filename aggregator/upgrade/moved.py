@@ -150,6 +150,7 @@ MOVED: dict[str, list[str]] = {
     "schedules.issue": ["issues.kinds.job"],
     "state.lookups": ["state.declaration"],
     "state.outages": ["state.cover"],
+    "state.rules": ["rule"],
     "state.triage": ["state.commands", "state.declaration"],
     "upgrade": ["upgrade.formats"],
 }

@@ -15,7 +15,6 @@ from msgspec.structs import fields
 
 from aggregator import limits
 from aggregator.issues.task import FilingSettings
-from aggregator.state import MACHINE_CHARS
 from node.config.values import (
     ChatAddresses,
     Days,
@@ -72,12 +71,12 @@ class Node(Struct, frozen=True):
     name: Annotated[
         MachineName,
         "Name of this machine in the fleet. If empty, it is the host name. A node in a container should be given "
-        f"the name of its host. Only the first {MACHINE_CHARS} characters are used.",
+        f"the name of its host. Only the first {limits.MACHINE_CHARS} characters are used.",
     ] = MachineName("")
 
     @property
     def machine_name(self) -> str:
-        return (self.name or os.uname().nodename)[:MACHINE_CHARS]
+        return (self.name or os.uname().nodename)[: limits.MACHINE_CHARS]
 
 
 class Ingest(Struct, frozen=True):

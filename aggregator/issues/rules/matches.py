@@ -6,9 +6,9 @@ from aggregator.counts.facets import count_facets, guess_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.rules.counting import facets_of
+from aggregator.rule import Rule
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of
-from aggregator.state.rules import Rule
 from aggregator.steps import Slowly
 
 READS = 5_000  # errors whose sums are read from disk

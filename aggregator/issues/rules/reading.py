@@ -13,7 +13,7 @@ from aggregator.counts.facets import Facet
 from aggregator.counts.tally import counted_name
 from aggregator.issues.creating.consent import FIX_LABEL, is_agent_or_app, is_fix_label, may_assign
 from aggregator.redact import redact_text
-from aggregator.state.rules import CONDITION_CHARS, NAME_CHARS, NAMES, Rule
+from aggregator.rule import CONDITION_CHARS, NAME_CHARS, NAMES, Rule
 
 RULE_BYTES = 3_900  # other nodes refuse a decision of more than 4 KiB
 PLACEHOLDERS = ("{environment}", "{severity}", "{priority}")

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator.state.rules import Rule
+from aggregator.rule import Rule
 
 
 class RuleRow(msgspec.Struct, frozen=True, kw_only=True):

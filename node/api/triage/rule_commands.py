@@ -6,9 +6,10 @@ import msgspec
 
 from aggregator.issues.rules.matches import find_matches
 from aggregator.issues.rules.reading import BadRule, read_rule
+from aggregator.rule import PREFIX, Rule
 from aggregator.state import kinds
 from aggregator.state.lookups import rules_of
-from aggregator.state.rules import PREFIX, RULES, Rule
+from aggregator.state.rules import RULES
 from node.api.errors.index import UnknownNameError
 from node.api.fleet.health import machines_without
 from node.api.refusals import BadRequestError

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, cast
 
-from aggregator.counts.history import KEPT_DAYS
+from aggregator.limits import HISTORY_DAYS
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
 from aggregator.times import seconds_since
@@ -55,7 +55,7 @@ NO_TURN = {
     Reason.FILING_OFF.name: "only counts errors",
     Reason.NO_ROUTE.name: "has other repositories",
 }
-ONLY_RECENT = f"Lists and searches cover the last {KEPT_DAYS} days."
+ONLY_RECENT = f"Lists and searches cover the last {HISTORY_DAYS} days."
 COUNTING = "Merged errors count as one, and so does an outage."
 NAMED = 3  # machines in one text; further ones are counted
 SHARES = 6  # names in one line
@@ -255,7 +255,7 @@ def count_text(count: int, at_least: bool) -> str:
 
 def period_note(since: str) -> str:
     """Empty unless a valid period goes further back than the counts."""
-    is_longer = since.strip() and seconds_since(since, time.time()) >= (KEPT_DAYS + 1) * 86_400
+    is_longer = since.strip() and seconds_since(since, time.time()) >= (HISTORY_DAYS + 1) * 86_400
     return ONLY_RECENT if is_longer else ""
 
 

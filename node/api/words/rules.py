@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from aggregator.state.rules import Rule
+from aggregator.rule import Rule
 from node.api.schemas.rules import RuleRow
 
 

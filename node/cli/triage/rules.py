@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from aggregator.state.rules import Rule
+from aggregator.rule import Rule
 from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
 from node.api.words.answers import name_machines
 from node.cli.command import Answer, Cli, Usage

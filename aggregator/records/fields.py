@@ -22,9 +22,9 @@ def as_list(value: Any) -> list[Any]:
 
 def as_text(value: Any) -> str:
     """A name. Some SDKs send numbers."""
-    if isinstance(value, int | float) and abs(value) < limits.INTEGER:
-        value = str(value)
-    return value[: limits.NAME_CHARS] if isinstance(value, str) else ""
+    if isinstance(value, str):
+        return value[: limits.NAME_CHARS]
+    return str(value) if isinstance(value, (int, float)) and abs(value) < limits.INTEGER else ""
 
 
 def as_long_text(value: Any, most: int = limits.MESSAGE_CHARS) -> str:

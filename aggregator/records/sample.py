@@ -58,8 +58,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
                 shown = {name: hide_queries(str(text)) for name, text in variables.items()}
                 frame = replace(frame, variables=shown)
             if frame.snippet:
-                lines = yield from _redact_each(hide_multiline(frame.snippet))
-                frame = replace(frame, snippet=tuple(lines))
+                frame = replace(frame, snippet=_redact_snippet(tuple(frame.snippet)))
             frames.append(frame)
             yield
         exception = _redact_fields(exception, "type", "module")
@@ -119,6 +118,12 @@ def _redact_versions(versions: dict[str, str]) -> dict[str, str]:
         for name, version in select_versions(versions).items()
         if _redact_name(name) == name and _redact_name(version) == version
     }
+
+
+@lru_cache(maxsize=256)
+def _redact_snippet(lines: tuple[str, ...]) -> tuple[str, ...]:
+    """All occurrences of an error repeat its source. Decoding has cut a snippet to less than the longest log line."""
+    return tuple(map(make_private, hide_multiline(lines)))
 
 
 def _redact_each(texts: list[str]) -> Slowly[list[str]]:

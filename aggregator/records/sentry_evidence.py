@@ -63,7 +63,7 @@ def _show(value: Any, is_python: bool, used: frozenset[str], depth: int = DEPTH)
     if isinstance(value, str):
         return value
     fields, items = as_map(value), as_list(value)
-    if not is_secret_entry(fields):
+    if not used.isdisjoint(fields) and not is_secret_entry(fields):
         fields = {**{key: fields[key] for key in sorted(used) if key in fields}, **fields}
     is_python = is_python or any(as_text(each).startswith("'") for each in items[:1])
     if not is_python or not (fields or items):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from functools import cache
+from functools import cache, lru_cache
 from itertools import groupby
 
 from aggregator.redact.assignments import NEEDLES
@@ -20,7 +20,13 @@ OTHER_NEEDLES = ("\x1b", "'-", '"-')  # colours, and options in a list of argume
 
 def is_plain(text: str) -> bool:
     """True if `text` is short and no rule can change it."""
-    return len(text) <= SHORT_CHARS and not _compile_needles().search(text.lower())
+    return len(text) <= SHORT_CHARS and not _has_needle(text.lower())
+
+
+@lru_cache(maxsize=256)
+def _has_needle(lowered: str) -> bool:
+    """Records repeat their field names, and the frames of a stack repeat the arguments that they pass on."""
+    return bool(_compile_needles().search(lowered))
 
 
 @cache

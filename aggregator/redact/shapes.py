@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from functools import cache
+from functools import cache, lru_cache
 
 Match = re.Match[str]
 REDACTED = "[redacted]"
@@ -367,11 +367,21 @@ _BY_MARK = _group_by_mark()
 
 def find_shapes(lowered: str) -> list[Shape]:
     """The shapes that a text may contain. `lowered` is the text in small letters."""
+    search = _search_cached if len(lowered) <= _CACHED_CHARS else _search_shapes
+    return [SHAPES[index] for index in search(lowered)]
+
+
+def _search_shapes(lowered: str) -> list[int]:
     found: set[int] = set()
     for mark, needles in _BY_MARK.items():
         if mark in lowered:
             found.update([index for needle, index in needles if needle in lowered])
-    return [SHAPES[index] for index in sorted(found)]
+    return sorted(found)
+
+
+# The frames of a stack repeat the arguments that they pass on.
+_search_cached = lru_cache(maxsize=64)(_search_shapes)
+_CACHED_CHARS = 256
 
 
 def hide_shapes(text: str, shapes: list[Shape]) -> str:

@@ -22,15 +22,22 @@ _SEPARATOR = "\x1e"  # It joins log lines, which may contain line breaks of thei
 
 _NEXT_LINE = lazy_pattern(_SEPARATOR)
 _NAME = r"[\w.`\"\[\]\\$]{1,200}+"
+# `_STATEMENT` and `_LABEL` look ahead for the first character of any branch, which rejects most positions at once.
 _STATEMENT = lazy_pattern(
-    rf"(?i:\b(?:(?:insert|replace|merge)\s(?:\w{{2,12}}+ ){{0,2}}into\s++{_NAME}\s*+(?=\(|values|set\b|select|using)"
+    r"\b(?=(?i:[irmufscvlt]))"
+    rf"(?:(?i:(?:(?:insert|replace|merge)\s(?:\w{{2,12}}+ ){{0,2}}into\s++{_NAME}\s*+(?=\(|values|set\b|select|using)"
     rf"|update\s++{_NAME}(?: \w{{1,30}}+){{0,2}}\s++set\s"
     rf"|from\s++{_NAME}(?: as)?(?: {_NAME})?\s++(?:where|(?:\w{{4,5}}+ ){{0,2}}join)\s))"
-    r"|\b(?:(?:SELECT|CALL) (?=[\w.]{1,100}+\(|['\"`*]|[^\n]{0,200}FROM )"
+    r"|(?:SELECT|CALL) (?=[\w.]{1,100}+\(|['\"`*]|[^\n]{0,200}FROM )"
     r"|VALUES ?(?=\()|Failed query: |LINE \d{1,5}+: |the right syntax to use near ')"
 )
 _VERB = lazy_pattern(
     r"(?i:select|insert|replace|merge|update|delete)\s|CALL |VALUES|Failed query|LINE |syntax to use"
+)
+# Each match of `_STATEMENT` contains one of these after case folding. `nsert` allows for the Turkish forms of `i`.
+_STATEMENT_NEEDLES = (
+    *("select", "nsert", "replace", "merge", "update", "from"),
+    *("call ", "values", "failed query", "line ", "syntax to use"),
 )
 _QUOTED = r"(?:[NEXb_]|_binary ?)?(?:'(?>(?:[^'\\]|\\.|'')*)'?|\\'(?>(?:(?!\\').)*)(?:\\')?)"
 _VALUE = lazy_pattern(
@@ -42,9 +49,9 @@ _VALUE = lazy_pattern(
 # The label before a list of values, if the text has a statement. The first line matches `params: `, `"bindings":`,
 # `bind => ` and the like. The other lines match Ebean, Django, Jdbi, Sequelize, Rails and SQLAlchemy's log.
 _LABEL = lazy_pattern(
-    r"(?i:\b(?:param(?:eter)?s|bindings|binds?)\\?[\"']?(?: ?=>|[:=]| (?=\[)) ?(?:array(?=[({]))?)"
+    r"(?=[pPbB\-;, \[])(?:(?i:\b(?:param(?:eter)?s|bindings|binds?)\\?[\"']?(?: ?=>|[:=]| (?=\[)) ?(?:array(?=[({]))?)"
     r"|--bind(?=\()|; args=|, arguments:|; (?=[\"\[{])| (?=\[\[(?:\\?\"|nil))"
-    r"|\[(?:generated in|cached since|no key|raw sql|dialect|insertmanyvalues)[^\]\n]{0,100}+\] "
+    r"|\[(?:generated in|cached since|no key|raw sql|dialect|insertmanyvalues)[^\]\n]{0,100}+\] )"
 )
 # When Node.js prints an error of Sequelize, these properties repeat the row.
 _PROPERTY = lazy_pattern(r"(?<=  )(?:dataValues|_previousDataValues|fields|value): ")
@@ -115,9 +122,14 @@ def mask_sql(text: str) -> str:
             text = pattern().sub(rf"\1{MASKED}", text)
     if "SQL: " in text:
         text = _LARAVEL().sub(lambda found: _LARAVEL_VALUE().sub(_mask_unquoted, found[0]), text)
-    if not _VERB().search(text) or not _STATEMENT().search(text):
+    if not _find_statement(text) or not _VERB().search(text):
         return text
     return _SEPARATOR.join(map(_mask_literals, _mask_lists(text).split(_SEPARATOR)))
+
+
+def _find_statement(text: str) -> re.Match[str] | None:
+    has_needle = any(map(text.casefold().__contains__, _STATEMENT_NEEDLES))
+    return _STATEMENT().search(text) if has_needle else None
 
 
 def _mask_unquoted(found: re.Match[str]) -> str:
@@ -125,7 +137,7 @@ def _mask_unquoted(found: re.Match[str]) -> str:
 
 
 def _mask_literals(line: str) -> str:
-    if not (statement := _STATEMENT().search(line)):
+    if not (statement := _find_statement(line)):
         return line
     return line[: statement.start()] + _VALUE().sub(_mask_literal, line[statement.start() :])
 
@@ -138,9 +150,11 @@ def _mask_literal(found: re.Match[str]) -> str:
 
 def _mask_lists(text: str) -> str:
     """Masks the list after each label that begins a line, or that has a statement in its line or the line before."""
+    labels = [*_LABEL().finditer(text), *(_PROPERTY().finditer(text) if "Sequelize" in text else ())]
+    if not labels:
+        return text
     line_starts = [0, *(found.end() for found in _NEXT_LINE().finditer(text))]
     with_statement = {bisect(line_starts, found.start()) - 1 for found in _STATEMENT().finditer(text)}
-    labels = [*_LABEL().finditer(text), *(_PROPERTY().finditer(text) if "Sequelize" in text else ())]
     parts: list[str] = []
     end = 0
     for label in sorted(labels, key=lambda each: each.start()):

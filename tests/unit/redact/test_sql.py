@@ -170,6 +170,24 @@ def test_text_without_values_stays(text):
     assert mask_sql(text) == text
 
 
+@pytest.mark.parametrize(
+    "start",
+    [
+        *("Insert into m (", "\u0130NSERT INTO m (", "\u0131n\u017fert into m (", "replace into m ("),
+        *(
+            "MERGE INTO m USING (",
+            "update m set a = ",
+            "delete from m where a = ",
+            "SELECT f(",
+            "CALL f(",
+        ),
+        *("VALUES (", "Failed query: f(", "LINE 1: f(", "the right syntax to use near 'a = "),
+    ],
+)
+def test_shortcuts_skip_no_kind_of_statement(start):
+    assert mask_sql_lines(["before", f"{start}'Ada'"]) == ["before", f"{start}'[masked]'"]
+
+
 def test_long_numbers_are_masked_unless_they_are_ids():
     statement = "UPDATE cards SET pin = {}, tries = 3 WHERE owner_id = 70413"
     assert mask_sql(statement.format(4711)) == statement.format("[masked]")

@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import mean, median
 
 from tests.benchmarks import occurrences, rsyslog, sdk_port, storm
-from tests.benchmarks.cpu import cpu, cpu_at_rest
+from tests.benchmarks.cpu import count_stored, cpu, cpu_when_stored
 from tests.benchmarks.fleet_idle import idle_fleet
 from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
 from tests.benchmarks.loads import SMALL, WIDE, distinct, stream
@@ -18,7 +18,7 @@ STORM = 100_000  # occurrences
 UNFOLDED_STORM = 10_000  # The baseline of `follow` is slower, so it gets fewer occurrences.
 SDK_EVENTS, SDK_BURST = 1_600, 4_000
 LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # The last value is the goal.
-NEW_ERRORS = 2_000  # These are so few that the node stores an occurrence of each error.
+NEW_ERRORS = 1_000  # These are so few that the node stores an occurrence of each error.
 IDLE_SECONDS = 30.0
 COLUMNS = "| {:<33} | {:>9} | {:<22} | {:>9} | {:>5} | {:<11} |"
 
@@ -74,6 +74,11 @@ def measure_sentry(rounds: int) -> str:
     )
     compare("CPU per Sentry event", ours, "only decoding it", least, " µs", "3 or less")
     compare("CPU per Sentry event", ours, "storing no occurrences", without, " µs", "1.2 or less")
+    stored, unstored = [], []
+    for _ in range(rounds):
+        stored.append(sdk_port.cost_of_first_events(requests, is_storing=True))
+        unstored.append(sdk_port.cost_of_first_events(requests, is_storing=False))
+    compare("CPU per stored Sentry event", stored, "storing no occurrences", unstored, " µs")
     counted = sdk_port.count_burst(SDK_BURST)
     compare("Sentry events counted in a burst", [counted], "events sent", [SDK_BURST], "", "1")
     return ""
@@ -116,10 +121,12 @@ def cost_of_new_error() -> tuple[float, float]:
     """Microseconds of CPU time until the acknowledgement, and until the occurrence is stored, too."""
     with tempfile.TemporaryDirectory() as directory, DaemonProcess(Path(directory)) as node:
         pipelined(node.socket, stream(SMALL, 20), 20, hello=True)  # this compiles the expressions
-        data, began = distinct(NEW_ERRORS), cpu_at_rest(node)
+        cpu_when_stored(node)
+        data, began = distinct(NEW_ERRORS), cpu(node)
         pipelined(node.socket, data, NEW_ERRORS, hello=True)
-        acknowledged, stored = cpu(node) - began, cpu_at_rest(node) - began
+        acknowledged, stored = cpu(node) - began, cpu_when_stored(node) - began
         assert len(node.counts()) >= NEW_ERRORS, "the node has joined different errors"
+        assert count_stored(node) == 20 + NEW_ERRORS, "the node has not stored every occurrence"
     return acknowledged / NEW_ERRORS * 1e6, stored / NEW_ERRORS * 1e6
 
 

@@ -12,19 +12,22 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
+from statistics import mean
 
 import brotli
 import msgspec
 import trio
 
 from node.ingest.sentry import hash_key
-from tests.benchmarks.cpu import cpu_at_rest
+from tests.benchmarks.cpu import count_stored, cpu, cpu_at_rest, cpu_when_stored
+from tests.benchmarks.occurrences import OFF
 from tests.fleet.founding import HOST, reserve
 from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess, environment_in
 
 KEY = "5" * 32
 PROCESSES = 8
 WARM_UP = 2_400  # events; the first 100 of each error are kept as occurrences
+BATCH, BATCHES = 50, 4  # The events of one batch fit into the queue of occurrences.
 
 
 async def decode_request(kept, stream):
@@ -81,25 +84,41 @@ def record_requests(count):
         return [each.read_bytes() for each in Path(folder).iterdir()]
 
 
-def replay(server, port, requests):
-    """Microseconds of the server's CPU time for one request after the warm-up."""
-
+def post_all(port, requests):
     def post(request):
         with socket.create_connection((HOST, port), PATIENCE) as link:
             link.sendall(request)
             assert b" 200 " in link.recv(4_096)
 
     with ThreadPoolExecutor(PROCESSES) as pool:
-        list(pool.map(post, requests[:WARM_UP]))
-        began = cpu_at_rest(server)
-        list(pool.map(post, requests[WARM_UP:]))
-    return (cpu_at_rest(server) - began) / (len(requests) - WARM_UP) * 1e6
+        list(pool.map(post, requests))
+
+
+def replay(server, port, requests, read_cpu=cpu_at_rest):
+    """Microseconds of the server's CPU time for one request after the warm-up."""
+    post_all(port, requests[:WARM_UP])
+    began = read_cpu(server)
+    post_all(port, requests[WARM_UP:])
+    return (read_cpu(server) - began) / (len(requests) - WARM_UP) * 1e6
+
+
+def cost_of_first_events(requests, is_storing):
+    """Microseconds of CPU time for one event while the node would store each of them. One batch is the warm-up."""
+    spent = []
+    with node_with_port("" if is_storing else OFF) as (node, port):
+        for start in range(0, BATCHES * BATCH, BATCH):
+            began = cpu(node)
+            post_all(port, requests[start : start + BATCH])
+            spent.append(cpu_when_stored(node) - began)
+        if is_storing:
+            assert count_stored(node) == BATCHES * BATCH, "the node has not stored every occurrence"
+    return mean(spent[1:]) / BATCH * 1e6
 
 
 def compare_costs(requests, settings=""):
     """Those of the node and of the reference."""
     with node_with_port(settings) as (node, port), reference() as least:
-        costs = replay(node, port, requests), replay(*least, requests)
+        costs = replay(node, port, requests, cpu_when_stored), replay(*least, requests)
         assert sum(node.counts().values()) == len(requests), "the counts are not exact"
     return costs
 

@@ -19,7 +19,7 @@ from random import Random
 from typing import NamedTuple
 from uuid import UUID
 
-from tests.benchmarks.cpu import cpu_at_rest
+from tests.benchmarks.cpu import cpu_at_rest, cpu_when_stored
 from tests.benchmarks.ingest import pipelined
 from tests.benchmarks.loads import as_sent, record
 from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess
@@ -152,9 +152,9 @@ def cost_at_socket(
         ]
     with counting(storm, settings=settings) as node:
         pipelined(node.socket, as_frames(storm[:warm]), warm, hello=True)
-        data, began = as_frames(storm[warm:]), cpu_at_rest(node)
+        data, began = as_frames(storm[warm:]), cpu_when_stored(node)
         pipelined(node.socket, data, count, hello=True)
-        return (cpu_at_rest(node) - began) / count * 1e6
+        return (cpu_when_stored(node) - began) / count * 1e6
 
 
 def cost_with_follow(count: int, is_folding: bool = True) -> float:
@@ -176,7 +176,7 @@ def cost_with_follow(count: int, is_folding: bool = True) -> float:
             follow.stdin.write(as_log(storm[start:end]))
             follow.stdin.flush()
             wait_counted(node, end)
-            spent.append(cpu_at_rest(node) + cpu_at_rest(follow))
+            spent.append(cpu_when_stored(node) + cpu_at_rest(follow))
     return (spent[1] - spent[0]) / count * 1e6
 
 

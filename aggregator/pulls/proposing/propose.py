@@ -131,8 +131,9 @@ def explain(
         event = f"pull-{'queued' if held.after else held.state}-{task.number}"
         if task.request:  # each request gets its answer
             event += f"-{task.request}"
-        if diagnosis and held.state == "refused":  # each paid attempt has its own
-            event += f"-{digest([diagnosis], 8)}"
+        if held.state == "refused" and (diagnosis or held.fixer == ENGINE):
+            # Each new result gets a comment, from which the next attempt learns.
+            event += f"-{digest([held.why, diagnosis], 8)}"
         if diff and held.state == "waiting" and not held.after:
             event, text = f"{event}-{digest([diff], 8)}", f"{text}\n\n{fenced(diff)}"
         yield from comment_once(settings, issue, event, text, set())

@@ -28,6 +28,7 @@ from aggregator.pulls.actions.result import (
     decode_result,
     encode_result,
 )
+from aggregator.pulls.agent.refusals import read_refusal
 from aggregator.pulls.calls import CreatePull, ListPulls
 from aggregator.pulls.comments.approval import make_proposal
 from aggregator.pulls.fix import hash_blob
@@ -61,14 +62,21 @@ _BRANCH_ADVICE = (
 )
 
 
+class _EarlierAttempt(msgspec.Struct, frozen=True):
+    """The first job adds this field to the error's file, because the second job may not read issues."""
+
+    refusal: str = ""
+
+
 def claim(cli: Cli, run_id: int | str, error: Path, repository: str = "") -> Answer:
     """The first job. Without the output `plan`, the other two are skipped."""
     outputs = Path(require_variable(cli, "GITHUB_OUTPUT"))
     run_attempt = require_variable(cli, "GITHUB_RUN_ATTEMPT")
     is_manual = cli.environment.get("GITHUB_EVENT_NAME") == "workflow_dispatch"
 
-    def hand_over(plan: Plan, sample: ErrorRecord) -> None:
-        error.write_bytes(msgspec.json.encode(finish(redact_in_steps(sample, {}))))
+    def hand_over(plan: Plan, sample: ErrorRecord, refusal: str) -> None:
+        fields = msgspec.to_builtins(finish(redact_in_steps(sample, {})))
+        error.write_bytes(msgspec.json.encode(fields | {"refusal": refusal}))
         with outputs.open("ab") as file:
             file.write(b"plan=%b\n" % msgspec.json.encode(plan))
 
@@ -86,7 +94,8 @@ def claim(cli: Cli, run_id: int | str, error: Path, repository: str = "") -> Ans
         plan = await drive(claim_attempt(run, samples, issues, start, settings), github.perform)
         if isinstance(plan, str):
             return Answer(reported.value, f"{reported.text}\nNo fix, because {plan}.", reported.code)
-        hand_over(plan, samples[plan.group])
+        refusal = await drive(read_refusal(run.repository, [plan.issue], settings), github.perform)
+        hand_over(plan, samples[plan.group], refusal)
         return Answer(reported.value, f"{reported.text}\nThe next job tries to fix #{plan.issue}.")
 
     return with_run(cli, repository, run_id, work, latest=True)
@@ -101,19 +110,24 @@ def make(cli: Cli, plan: str, error: Path, result: Path) -> Answer:
             f"Start the workflow by hand, with the run ID {planned.run}"
         )
     record = decode_option("--error", error.read_bytes(), ErrorRecord)
-    made = run_job(cli, planned, partial(make_change, cli, planned, record))
+    earlier = decode_option("--error", error.read_bytes(), _EarlierAttempt)
+    made = run_job(cli, planned, partial(make_change, cli, planned, record, refusal=earlier.refusal))
     result.write_bytes(encode_result(made))
     fixer = made.fix.fixer if made.fix else ""
     text = f"The fixer `{fixer}` has run." if fixer else "There is no change."
     return Answer({"fixer": fixer}, f"{text} The next job reports on #{planned.issue}.")
 
 
-async def make_change(cli: Cli, plan: Plan, record: ErrorRecord, fixing: Fixing) -> Result:
+async def make_change(
+    cli: Cli, plan: Plan, record: ErrorRecord, fixing: Fixing, refusal: str = ""
+) -> Result:
     try:
         files = await download(fixing, cli, plan.head)
         fix, why = await fixing.find(record, files)
         if fix:
-            return Result(plan.start.nonce, *await check_or_hand_over(fixing, record, files, fix))
+            return Result(
+                plan.start.nonce, *await check_or_hand_over(fixing, record, files, fix, refusal)
+            )
     except SandboxError as error:
         why = str(error)
     except SetupError as error:  # about the model's key; its own remedy is for a node

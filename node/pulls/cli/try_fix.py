@@ -20,6 +20,7 @@ from aggregator.commands import show
 from aggregator.github import Call, Compute, Failure, Head, ReadHead
 from aggregator.pulls.agent.explanation import adopt_explanation, read_explanation
 from aggregator.pulls.agent.history import History, add_history
+from aggregator.pulls.agent.refusals import add_refusal
 from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.failed_job import locate_job
@@ -239,12 +240,17 @@ def print_suggestion(
 
 
 async def check_or_hand_over(
-    fixing: Fixing, record: ErrorRecord, files: Files, fix: Fix
+    fixing: Fixing, record: ErrorRecord, files: Files, fix: Fix, refusal: str = ""
 ) -> tuple[Fix, Checked]:
-    """If the change of a fixer fails its check, the coding agent gets a turn."""
-    checked = await fixing.check(await _add_history(fix, fixing, files))
+    """If the change of a fixer fails its check, the coding agent gets a turn.
+
+    `refusal` tells the agent why an earlier attempt was refused.
+    """
+    checked = await fixing.check(await _add_history(add_refusal(fix, refusal), fixing, files))
     if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
-        return second, await fixing.check(await _add_history(second, fixing, files))
+        return second, await fixing.check(
+            await _add_history(add_refusal(second, refusal), fixing, files)
+        )
     return fix, checked
 
 

@@ -11,6 +11,7 @@ from aggregator.github import Issue, NotSent, ReadSample
 from aggregator.issues.task import FilingTask
 from aggregator.machines.wordings import match_wording
 from aggregator.pulls.agent.history import History, add_history
+from aggregator.pulls.agent.refusals import add_refusal, read_refusal
 from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.pulls.comments.approval import find_asked, make_proposal
@@ -218,9 +219,10 @@ class Attempts:
             task.group,
             issues.filing_settings.login,
         )
-        return await drive(
-            add_history(fix, history), partial(issues.performer.perform, issues.github.github)
-        )
+        perform = partial(issues.performer.perform, issues.github.github)
+        threads = [task.number, attempt.red.number] if attempt.red else [task.number]
+        refusal = await drive(read_refusal(task.repository, threads, issues.filing_settings), perform)
+        return await drive(add_history(add_refusal(fix, refusal), history), perform)
 
     def _why_too_costly(self, fixing: Fixing) -> str:
         return budget.why_too_costly(

@@ -90,6 +90,22 @@ def test_only_a_manual_start_tries_again_and_an_engine_gets_no_token(ci, shop):
 
 
 @needs_sandbox
+def test_engine_gets_a_second_turn_and_a_manual_start_tells_it_the_last_refusal(ci, shop):
+    test = "import unittest, cart\nclass Cart(unittest.TestCase):\n  def test_total(self): assert cart.TOTAL == 42\n"
+    test += "  def test_tax(self): assert cart.TAX\n"
+    engine = """echo 'TOTAL = 42' >cart.py
+    sed -n '/^# An earlier attempt/,/^]/p' "$1" | grep test_tax && grep 'second turn' "$1" && echo 'TAX = 1' >>cart.py
+    true"""
+    ci.push({"cart.py": "TOTAL = TAX = 1\n", "test_cart.py": test, "engine.sh": engine})
+    ci.workflow["env"]["AGGREGATOR_PULLS_ENGINE"] = "sh,engine.sh"
+    failure = "FAIL: test_total (test_cart.Cart.test_total)"
+    red = ci.red(log=job_log(failure, "AssertionError", command="python -m unittest"))
+    assert (ci.start(red), pulls(shop)) == (ALL, [])
+    assert ci.start(red, "workflow_dispatch") == ALL
+    assert "revised in a second turn" in pulls(shop)[0]["body"]
+
+
+@needs_sandbox
 def test_same_fix_for_another_error_gets_no_draft_but_a_person_may_ask_for_a_new_one(ci, shop):
     red, other = ci.red(log=DENIED), ci.red(log=DENIED, path=".github/workflows/other.yml")
     assert ci.start(red) == ci.start(other) == ALL

@@ -10,6 +10,7 @@ from aggregator.issues.task import FilingSettings, RetryState
 from aggregator.pulls.actions.plan import Plan
 from aggregator.pulls.calls import Pull, branch_of
 from aggregator.pulls.checks.judge import why_doubt
+from aggregator.pulls.proposing.description import explain_for_approval
 from aggregator.pulls.proposing.proposal import Proposal, body
 from aggregator.pulls.proposing.propose import (
     MANUAL,
@@ -56,7 +57,8 @@ def why_no_draft(proposal: Proposal, own: Iterable[Pull], protected: Iterable[st
 def with_diff(why: str, proposal: Proposal) -> str:
     # An invisible character follows each `@` of a mention.
     command = r"perl -pe 's/\xe2\x80\x8b//g' | " * (BREAK in proposal.shown) + "git apply --recount"
-    return f"{why}. If you agree with this change, paste it into `{command}`:\n\n{proposal.shown}"
+    explanation = explain_for_approval(proposal.fix, proposal.checked)
+    return f"{why}.{explanation}\n\nIf you agree with this change, paste it into `{command}`:\n\n{proposal.shown}"
 
 
 def open_draft(proposal: Proposal, issue: Issue, settings: FilingSettings) -> Steps[int]:

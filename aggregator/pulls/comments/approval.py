@@ -29,6 +29,7 @@ from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Checked, Checkout, Fix
 from aggregator.pulls.fixers.engine import ENGINE
+from aggregator.pulls.proposing.description import explain_for_approval
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.restraint import OPEN
 from aggregator.pulls.reverts.reverted import REVERT
@@ -136,7 +137,8 @@ def _write_request(proposal: Proposal, shown: ShownDiff) -> str:
     again = " An earlier approval does not count for it." if shown.count > 1 else ""
     diff = proposal.shown or show_changes(proposal.checked, Checkout({}), is_own=False)
     return (
-        f"{subject} {shown.why}.{again} People with write access can also comment `/approve`. "
+        f"{subject} {shown.why}.{again} People with write access can also comment `/approve`."
+        f"{explain_for_approval(proposal.fix, proposal.checked)}\n\n"
         f"The approval holds only for this diff:\n\n{diff}"
     )
 

@@ -31,6 +31,7 @@ PARTIAL = "This fix is partial."  # After the merge, the node finds these words 
 NAMES = 20  # One list in a description names at most this many tests or files.
 FILES = 10  # A description or a record names at most this many files.
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
+_APPROVAL_CHARS = 8_000  # An escaped explanation must fit into one comment with the longest diff.
 
 # Our agent names itself like this: `anthropic/claude-sonnet-5-5, 4 steps, $0.03`. A model that failed comes before it.
 _AUTHOR = re.compile(
@@ -70,11 +71,30 @@ def describe_change(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
             yield Paragraph(label + prose(_shorten(words)))
 
 
-def describe_origin(fix: Fix, checked: Checked) -> Iterator[Paragraph]:
+def explain_for_approval(fix: Fix, checked: Checked) -> str:
+    """Return an engine's explanation as Markdown that follows another paragraph. It may be empty."""
+    parts = [each.text for each in describe_change(fix, checked)] if fix.fixer == ENGINE else []
+    while sum(map(len, parts)) > _APPROVAL_CHARS:
+        parts.pop()
+    if not parts:
+        return ""
+    return (
+        "\n\nThe coding agent explains its change, and nobody has checked this text:\n\n> "
+        + "\n>\n> ".join(parts)
+    )
+
+
+def describe_approval(reason: str) -> str:
+    return reason and f"**A person approved this change.** It needed approval, because {reason}."
+
+
+def describe_origin(fix: Fix, checked: Checked, is_approved: bool = False) -> Iterator[Paragraph]:
     """The author of the change, and the notes of the check."""
     if fix.fixer == ENGINE and checked.changes:
         category = prose(redact_public(fix.reason.removeprefix(UNREVIEWED)))
-        yield Paragraph(f"{_name_author(checked)} {_name_files(fix, checked)} {category}".rstrip())
+        yield Paragraph(
+            f"{_name_author(checked, is_approved)} {_name_files(fix, checked)} {category}".rstrip()
+        )
     yield from (Paragraph(prose(redact_public(note))) for note in checked.notes if note)
     if checked.gave_up:
         reason = code_span(brief(redact_strictly(checked.gave_up)))
@@ -138,17 +158,18 @@ def _name_files(fix: Fix, checked: Checked) -> str:
     return f"This changes {where}, and nothing else." if files else ""
 
 
-def _name_author(checked: Checked) -> str:
+def _name_author(checked: Checked, is_approved: bool) -> str:
     model = _shorten(read_explanation(checked.explanation).model)
+    unreviewed = "" if is_approved else ", and no person has reviewed it"
     if not model:
-        return UNREVIEWED
+        return f"A coding agent or a script wrote this change{unreviewed}."
     if not (author := _AUTHOR.fullmatch(model)):
-        return f"The model {code_span(model)} wrote this change, and no person has reviewed it."
+        return f"The model {code_span(model)} wrote this change{unreviewed}."
     has_price = author["dollars"] not in (None, "0.00")
     price = f", for {author['bound'] or ''}{author['dollars']} US dollars" if has_price else ""
     text = f"The model {code_span(author['model'])} wrote this change in {plural(int(author['steps']), 'step')}{price}."
     takeover = f" It took over after {code_span(author['failed'])}." if author["failed"] else ""
-    return f"{text}{takeover} No person has reviewed it."
+    return text + takeover + ("" if is_approved else " No person has reviewed it.")
 
 
 def _describe_success(proof: Proof, checked: Checked) -> str:

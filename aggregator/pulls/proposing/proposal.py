@@ -11,6 +11,7 @@ from aggregator.pulls.fix import Checked, Fix
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing.description import (
     Paragraph,
+    describe_approval,
     describe_change,
     describe_check,
     describe_origin,
@@ -48,6 +49,7 @@ class Proposal(msgspec.Struct, frozen=True):
     )
     shown: str = ""  # the whole change as Markdown, for the request for an approval
     description: str = ""  # Markdown that replaces the usual one
+    approved: str = ""  # A person has approved the change, which needed an approval for this reason.
 
 
 def title(proposal: Proposal) -> str:
@@ -61,14 +63,16 @@ def keep_checks(text: str) -> str:
 
 def body(proposal: Proposal, footer: str = "") -> str:
     """The description of a pull request: the change, its reason, its checks, and how to reject it."""
+    approval = describe_approval(proposal.approved)
     if proposal.description:
-        return proposal.description
+        return "\n\n".join(filter(None, (proposal.description, approval)))
     fix, checked = proposal.fix, proposal.checked
     link = Paragraph(f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}")
     change = describe_change(fix, checked)
     paragraphs = [
         *((*change, link) if fix.fixer == ENGINE else (link, *change)),
-        *describe_origin(fix, checked),
+        *describe_origin(fix, checked, is_approved=bool(approval)),
+        *([Paragraph(approval)] if approval else ()),
         *([Paragraph(_UNPROVEN_WORKFLOW)] if proposal.diff else ()),
         *describe_check(fix, checked, proposal.extra),
         Paragraph(footer or _FOOTER),

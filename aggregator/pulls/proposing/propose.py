@@ -90,6 +90,7 @@ def settle(
             return (yield from record(proposal, pull))
     held = hold_back(proposal, shared, protected)
     if held is None:
+        proposal = replace(proposal, approved=why_needs_approval(proposal, shared, protected))
         try:
             return (yield from propose(proposal, settings, retry))
         except Rejected as failure:
@@ -190,16 +191,11 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
         return replace(
             record, why="the change of the workflow files is too long to show for an approval"
         )
-    every = records(shared, bundle.repository)
-    own = every.get(bundle.group, PullRecord("none"))
+    own = records(shared, bundle.repository).get(bundle.group, PullRecord("none"))
     if number := find_conflict(checked.changes, list_rivals(shared, bundle.group, bundle.repository)):
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
-    of_job = find_pulls_of_job(shared, bundle.group, bundle.repository)
-    reason = why_ask(checked.changes, protected)
-    if not reason and own.state not in OPEN:
-        reason = why_unwanted(proposal, every.values(), of_job) or why_reverted(proposal, shared)
-    if not (reason := ", and ".join(filter(None, (reason, why_doubt(checked))))):
+    if not (reason := why_needs_approval(proposal, shared, protected)):
         return None
     name = name_for_people(bundle.group, bundle.repository)
     start = f"waits for `aggregator pulls approve {name}`, because {reason}"
@@ -210,6 +206,17 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     if approved == why or (approved == own.why == earlier and proposal.fix.fixer != ENGINE):
         return None
     return replace(record, state="waiting", why=why)
+
+
+def why_needs_approval(proposal: Proposal, shared: SharedState, protected: Iterable[str]) -> str:
+    """Return the reasons as Markdown, even if a person has given the approval already."""
+    checked, bundle = proposal.checked, proposal.task.bundle
+    every = records(shared, bundle.repository)
+    reason = why_ask(checked.changes, protected)
+    if not reason and every.get(bundle.group, PullRecord("none")).state not in OPEN:
+        of_job = find_pulls_of_job(shared, bundle.group, bundle.repository)
+        reason = why_unwanted(proposal, every.values(), of_job) or why_reverted(proposal, shared)
+    return ", and ".join(filter(None, (reason, why_doubt(checked))))
 
 
 def why_refused(proposal: Proposal) -> str:

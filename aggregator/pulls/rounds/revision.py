@@ -18,7 +18,7 @@ from aggregator.pulls.files.attributes import Attributes
 from aggregator.pulls.files.diff import write_diff
 from aggregator.pulls.fix import Change, Checked, Fix
 from aggregator.pulls.following.merges import find_parent, list_merges
-from aggregator.pulls.proposing.description import FILES, list_findings
+from aggregator.pulls.proposing.description import FILES, describe_approval, list_findings
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.propose import commit_of, quote_diagnosis
 from aggregator.pulls.rounds.red_checks import RedCheck
@@ -189,13 +189,13 @@ def commit_on(branch: Branch, name: str, proposal: Proposal) -> PushCommit:
     )
 
 
-def describe_push(number: int, sha: str, branch: Branch, checked: Checked) -> str:
+def describe_push(number: int, sha: str, branch: Branch, checked: Checked, approved: str = "") -> str:
     files = _name_files(each.path for each in find_difference(branch, checked))
     merge = ", after a merge of the base branch" if branch.is_behind else ""
     text = (
         f"Pushed {sha} to #{number}. It changes {files}{merge}. The coding agent wrote it, and the whole fix "
-        "passed its check again."
-    )
+        f"passed its check again. {describe_approval(approved)}"
+    ).rstrip()
     return with_diagnosis(f"{text}\n\n{list_findings(checked)}".strip(), checked)
 
 

@@ -15,7 +15,7 @@ from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.following.follow import give_up, try_again, update
 from aggregator.pulls.proposing import budget
 from aggregator.pulls.proposing.choose import count_room
-from aggregator.pulls.proposing.propose import Proposal, hold_back, limit_paths
+from aggregator.pulls.proposing.propose import Proposal, hold_back, limit_paths, why_needs_approval
 from aggregator.pulls.proposing.restraint import OPEN, describe_limits
 from aggregator.pulls.reverts.reverted import NO_ROUND, is_revert
 from aggregator.pulls.rounds.conversation import answer, mark_answered, tell
@@ -214,7 +214,10 @@ class RoundRunner:
         async with tools.lock:
             is_pushed = dialogue.record.attempt > running.attempt
             if is_pushed or await self._push(branch, proposal):
-                text = describe_push(pull.number, dialogue.record.head, branch, proposal.checked)
+                approved = why_needs_approval(proposal, tools.shared, tools.config.protected)
+                text = describe_push(
+                    pull.number, dialogue.record.head, branch, proposal.checked, approved
+                )
                 await self._drive(dialogue.end(text, is_pushed=True))
 
     async def _push(self, branch: Branch, proposal: Proposal) -> bool:

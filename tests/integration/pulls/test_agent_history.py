@@ -93,11 +93,31 @@ async def test_draft_and_commit_are_named_after_the_change(node):
     assert draft["body"].startswith(
         "**Cause:** The cart is empty.\n\n**Change:** The mean is now 0.\n\nFixes #1"
     )
+    assert "approved" not in draft["body"]
     commit = await node.api("GET", f"git/commits/{node.record().head}")
     expected = (
         "Return zero for an empty cart\n\nThe cart is empty.\n\nThe mean is now 0.\n\nFixer: engine"
     )
     assert commit["message"].strip() == expected
+
+
+@pytest.mark.long
+async def test_request_for_approval_has_the_explanation_and_the_draft_says_what_was_approved(node):
+    node.writes = {"cart.sql": "-- one\n"}
+    node.explanation += f" Ask @acme for {SECRET}."
+    await node.work(1)
+    request = (await node.answers())[-1]
+    assert "> **Cause:** The cart is empty.\n>\n> **Change:** The mean is now 0." in request
+    assert "@acme" not in request
+    assert SECRET not in request
+    await node.act("comment", ISSUE, body="/approve")
+    draft = (await node.read_issue(DRAFT))["body"]
+    assert "has reviewed it" not in draft
+    node.writes = {"cart.sql": "-- two\n"}
+    await node.act("comment", DRAFT, body="/fix use two")
+    await node.act("comment", DRAFT, body="/approve")
+    for text in (draft, (await node.answers(DRAFT))[-1]):
+        assert "cart.sql" in text.partition("**A person approved this change.**")[2].partition("\n")[0]
 
 
 @pytest.mark.long

@@ -25,7 +25,7 @@ from aggregator.pulls.fix import (
     run_in,
     script,
 )
-from aggregator.pulls.fixers.guesses import THEN, read_guess
+from aggregator.pulls.fixers.guesses import THEN, describe_guess, read_guess
 from aggregator.pulls.fixers.insert import insert_item
 from aggregator.pulls.fixers.node_lock import LOCKS, OTHER_LOCKS, install_for_production
 from aggregator.pulls.fixers.node_lock import plan_installation as plan_installation
@@ -174,9 +174,13 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         ]
         return (choose_specifier(others, version) or f"^{version}") if version else "*"
 
+    def make_guess(version: str, origin: str) -> Fix:
+        specifier = write(version)
+        return make(specifier, describe_guess(origin, version, [specifier]))
+
     def remake(candidate: str, is_older: bool) -> Fix:
         guess = read_guess(candidate, is_older, loading, "it is the newest one")
-        return make(write(guess.version), guess.origin)
+        return make_guess(guess.version, guess.origin)
 
     if evidence:
         fix = make(
@@ -184,7 +188,7 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
             f"The version comes from {evidence.place}.",
         )
     else:
-        fix = make(write(VERSIONS[name]), "The version is a guess, because the repository names none.")
+        fix = make_guess(VERSIONS[name], "The version is a guess, because the repository names none.")
     view = f'npm view --json {quote(name)} version versions time >"$TMPDIR/versions"'
     at = int(checkout.changed_at.get(loading, 0))
     command = script(folder, view, f'node -e {quote(_MAJORS)} {at} {THEN} <"$TMPDIR/versions"')

@@ -17,7 +17,7 @@ from aggregator.pulls.fix import (
     find_raising_frame,
     is_for_development,
 )
-from aggregator.pulls.fixers.guesses import read_guess
+from aggregator.pulls.fixers.guesses import describe_guess, read_guess
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS, TABLE_PYTHON, Distribution
 from aggregator.pulls.fixers.python.elsewhere import find_extras, find_other_way, is_part_of_extra
 from aggregator.pulls.fixers.python.evidence import (
@@ -28,7 +28,13 @@ from aggregator.pulls.fixers.python.evidence import (
 )
 from aggregator.pulls.fixers.python.import_names import EXTRAS, PROVIDERS, REMOVED_MODULES
 from aggregator.pulls.fixers.python.lock import plan_check
-from aggregator.pulls.fixers.python.manifest import Manner, Unreadable, add_dependency, normalize
+from aggregator.pulls.fixers.python.manifest import (
+    Manner,
+    Unreadable,
+    add_dependency,
+    normalize,
+    read_dependencies,
+)
 from aggregator.pulls.fixers.python.poetry_optional import find_optional, make_required
 from aggregator.pulls.fixers.python.project import Manifest, Project, find_project, list_names
 from aggregator.pulls.fixers.python.versions import ask_for_versions
@@ -72,7 +78,7 @@ def add_python_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         newest = f"pip's resolver chose it for the other dependencies{python}"
         guess = read_guess(candidate, is_older, missing.importing, newest)
         manner = "capped" if guess.needs_limit else "usual"
-        return _make_fix(missing._replace(evidence=[]), guess.version, manner, guess.origin, checkout)
+        return _make_guess(missing._replace(evidence=[]), guess.version, manner, guess.origin, checkout)
 
     names_versions = is_guess and remake("1.0", False).changes != remake("2.0", False).changes
     first = names_versions or (is_guess and at > 0)
@@ -221,7 +227,7 @@ def _choose_version(missing: _Missing, checkout: Checkout) -> tuple[Fix, bool, b
         )
         origin = f"The version comes from {place}."
         if not best.dependency.specifier:
-            origin = f"The entry comes from {place}. It had no version, so the newest one is a guess."
+            origin = f"The entry comes from {place}. It had no version."
         # Without a lock file that holds the version, a floor alone would install the newest one.
         manner = "known" if best.is_own else "capped"
         return (
@@ -239,7 +245,18 @@ def _choose_version(missing: _Missing, checkout: Checkout) -> tuple[Fix, bool, b
     version = (
         "" if has_relative or 0 < missing.project.oldest < TABLE_PYTHON else missing.package.version
     )
-    return _make_fix(missing, version, "usual", f"{GUESS}.", checkout), True, False
+    return _make_guess(missing, version, "usual", f"{GUESS}.", checkout), True, False
+
+
+def _make_guess(missing: _Missing, version: str, manner: Manner, origin: str, checkout: Checkout) -> Fix:
+    fix = _make_fix(missing, version, manner, origin, checkout)
+    specifiers = [
+        each.specifier
+        for manifest, change in zip(missing.lacking, fix.changes, strict=True)
+        for each in read_dependencies(manifest.kind, change.text)
+        if normalize(each.name) == normalize(missing.package.name)
+    ]
+    return replace(fix, origin=describe_guess(origin, version, specifiers))
 
 
 def _make_fix(missing: _Missing, version: str, manner: Manner, origin: str, checkout: Checkout) -> Fix:

@@ -48,16 +48,16 @@ def why_no_draft(proposal: Proposal, own: Iterable[Pull], protected: Iterable[st
     protected = (*protected, ".[gG][iI][tT][hH][uU][bB]/*")
     doubts = why_ask(checked.changes, protected), why_doubt(checked), why_unwanted(proposal, others)
     if any(doubts):
-        return with_diff(f"the fix needs approval: {', and '.join(filter(None, doubts))}", proposal)
+        why = f"the fix needs approval: {', and '.join(filter(None, doubts))}"
+        return with_diff(why, proposal, explain_for_approval(proposal.fix, checked))
     if number := find_conflict(checked.changes, others):
         return with_diff(f"#{number} changes the same file, and may fix this error, too", proposal)
     return ""
 
 
-def with_diff(why: str, proposal: Proposal) -> str:
+def with_diff(why: str, proposal: Proposal, explanation: str = "") -> str:
     # An invisible character follows each `@` of a mention.
     command = r"perl -pe 's/\xe2\x80\x8b//g' | " * (BREAK in proposal.shown) + "git apply --recount"
-    explanation = explain_for_approval(proposal.fix, proposal.checked)
     return f"{why}.{explanation}\n\nIf you agree with this change, paste it into `{command}`:\n\n{proposal.shown}"
 
 

@@ -6,7 +6,6 @@ The reason comes from our comment on GitHub, because `/fix` resets the fleet's r
 import json
 import re
 from collections.abc import Iterable
-from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -38,7 +37,7 @@ _CANDIDATES = 5  # The authors of at most this many comments are verified.
 
 def read_refusal(repository: str, numbers: Iterable[int], settings: FilingSettings) -> Steps[str]:
     """Return the latest reason in these issues or pull requests. It is empty if GitHub fails to answer."""
-    with suppress(Failure):
+    try:
         comments = list[Comment]()
         for number in numbers:
             comments += yield from ask(ListComments(repository, number))
@@ -49,6 +48,8 @@ def read_refusal(repository: str, numbers: Iterable[int], settings: FilingSettin
             is_ours = comment.author.lower() == settings.login.lower()
             if is_ours or (yield from ask(ReadRights(repository, comment.author))).triage:
                 return truncate(redact_public(restore(_read_reason(comment))), _REASON_BYTES)
+    except Failure:
+        return ""
     return ""
 
 

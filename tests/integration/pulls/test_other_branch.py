@@ -43,7 +43,8 @@ class ReleaseMender(Mender):
 
     async def fail_on(self, branch, number=1, **fields):
         self.runs += 1
-        now = int(self.clock.now()) + 1
+        # The first run must not seem to begin after a merge that follows within the same second.
+        now = int(self.clock.now()) + (1 if self.runs > 1 else 0)
         times = {"id": self.runs, "number": self.runs, "started": now, "ended": now}
         place = {"repository": SHOP, "path": "ci.yml", "branch": branch, "on_default": branch == "main"}
         run = Run(commit=f"{self.runs:x>40}", conclusion="failure", **times, **place, **fields)

@@ -238,6 +238,7 @@ class Capture:
         "id",
         "is_foreign",
         "is_from_elsewhere",
+        "log_bytes",
         "log_fields",
         "logs",
         "machine_facts",
@@ -262,6 +263,7 @@ class Capture:
         self.chain: list[ExceptionSnapshot] = []
         self.stack_trace: Sequence[str] = ()  # the lines that another program printed
         self.logs: Sequence[LogLine | str] = ()
+        self.log_bytes = 0  # the size of the lines that the previous record does not have
         self.log_fields: Mapping[str, str] = NO_VARIABLES
         self.machine_facts: Mapping[str, str] = NO_VARIABLES  # what could not wait for the sender thread
         self.context: Mapping[str, object] = {}

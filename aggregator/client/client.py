@@ -173,7 +173,7 @@ class Client:
             message, type = str(message)[:MESSAGE_CHARS], type or "Error"
             caller = find_caller()
             place = options.pop("place", None) or (caller.f_code.co_filename, caller.f_lineno)
-            key = self.worker.choose_key((place, (type, _grouping(options)), message))
+            key = self.worker.choose_key((place, (type, _grouping(options)), (message,)))
             record_id = self.worker.repeat(key, count)
             if not record_id:
                 capture = self._new_capture(message, type, options)

@@ -1,8 +1,8 @@
 """Errors that wait for the sender thread. A repeat only raises the count of its record.
 
 Errors are equal if they come from the same lines of code and have the same message, whatever their context. The record
-keeps the context of the first one. When more than `ALONE` records wait, errors from the same lines are added up even
-if their messages differ. So a burst loses nothing if it comes from fewer than `RECORDS` places.
+keeps the context of the first one. The fuller the queue is, the more the messages of one record may differ: see `widen`.
+So a burst loses nothing unless it comes from hundreds of places.
 
 The node keeps single occurrences. So while there is room, the first repeats of a place get records of their own. These
 count towards no other bound, so they never cause different errors to be added up.
@@ -16,26 +16,30 @@ The record of an exception that is raised further is held for a moment, because 
 from __future__ import annotations
 
 import math
-from itertools import islice, takewhile
+from itertools import islice
 
 from aggregator import limits
 from aggregator.client.counters import NO_ROOM
+from aggregator.client.likeness import keep_status, keep_words, strip_numbers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     import threading
     from collections.abc import Hashable
+    from typing import Any
 
     from aggregator.client.capture import Capture
     from aggregator.client.counters import Counters
 
     # lines of code, options that change the grouping, messages; for a single repeat, also something unique
-    Key = tuple[Hashable, ...]
+    Key = tuple[Any, ...]
 
-RECORDS = 512
+RECORDS = 1_024
 BYTES = 4 * 1024 * 1024  # as `Capture.size` estimates
 RESERVE = 8  # records beyond both bounds, for errors that end the program
-ALONE = 128
+# From these loads on, messages are compared without numbers, by their plain words, by their status, and not at all.
+ALONE, BY_WORDS, BY_STATUS, BY_PLACE = 128, 384, 448, 640
+FEW = 32  # A place with fewer waiting records has not filled the queue, so its errors are kept apart for longer.
 # In each period, this many errors from one place in the code get a record of their own.
 SINGLES, SINGLES_SECONDS = 1_000, 900.0
 PAUSE_SECONDS = 60.0
@@ -51,20 +55,44 @@ class RecordQueue:
         self._lock = lock
         self._counters = counters
         self._records: dict[Key, Capture] = {}
+        # Single repeats are not included in the next three figures.
         self._bytes = 0
+        self._log_bytes = 0  # the size of the log lines that the records keep alive
+        self._by_place: dict[Hashable, int] = {}  # the number of records
         self._written: dict[Key, float] = {}  # when an error from these lines was last written to disk
         self._singles: dict[Hashable, int] = {}  # by place: its errors since `_singles_since`
         self._singles_since = -math.inf
         # the keys of waiting records that could have been added to another one
         self._repeats: set[Key] = set()
-        self._log_bytes = 0  # the size of the log lines that these records keep alive
-        self._last_line: object = None  # the newest line that it includes
+        self._repeat_bytes = 0  # the size of these records, with their log lines
+        self._last_line: object = None  # the newest log line that was counted
 
     def __len__(self) -> int:
         return len(self._records)
 
     def _count_distinct(self) -> int:
         return len(self._records) - len(self._repeats)
+
+    def _measure_load(self) -> int:
+        """Return the number of different records that wait. If they are large, each one counts as several."""
+        return max(self._count_distinct(), (self._bytes + self._log_bytes) * RECORDS // BYTES)
+
+    def widen(self, key: Key) -> Key:
+        """Return the narrowest key for an error that already has a record, or for which the queue has room."""
+        if key in self._records or (load := self._measure_load()) < ALONE:
+            return key
+        place, options, messages = key
+        key = place, options, hash(tuple(map(strip_numbers, messages)))
+        if self._count_distinct() < ALONE:
+            return key
+        if self._by_place.get(place, 0) < FEW:
+            load -= ALONE
+        for limit, compare in ((BY_WORDS, keep_words), (BY_STATUS, keep_status)):
+            if load < limit or key in self._records:
+                return key
+            key = place, options, hash((limit, *map(compare, messages)))
+        has_room = self._count_distinct() < BY_PLACE
+        return key if has_room or key in self._records else (place, options, None)
 
     def keeps_single(self, key: Key, now: float) -> bool:
         """Whether this error would be added to another one, but may have a record of its own. `now` is monotonic."""
@@ -74,22 +102,17 @@ class RecordQueue:
         return (
             count <= SINGLES
             and key in self._records
-            and self._count_distinct() < ALONE
             and len(self._repeats) < SINGLES
-            and self._bytes + self._log_bytes < BYTES // 2
+            and self._bytes + self._repeat_bytes < BYTES // 2
         )
 
     def repeat(self, key: Key, count: int, now: float) -> str:
         """Add `count` to the record that waits for `key`. Returns its id, or "" if none waits. `now`: Unix seconds."""
-        similar = key[:2] if self._count_distinct() >= ALONE else key
         # nothing is called in here, so no signal handler runs in here, and a flush in one works
         with self._lock:
-            if key in self._records and self._records[key].count + count <= limits.COUNT:
-                record = self._records[key]
-            elif similar in self._records and self._records[similar].count + count <= limits.COUNT:
-                record = self._records[similar]
-            else:
+            if key not in self._records or self._records[key].count + count > limits.COUNT:
                 return ""
+            record = self._records[key]
             record.count += count
             record.time = now
             self._counters.captured += count
@@ -97,33 +120,45 @@ class RecordQueue:
 
     def put(self, key: Key, record: Capture) -> str:
         """Let `record` wait. Returns its id, that of an equal record, or "" if it was dropped and counted."""
-        size = record.size()
+        size, record.log_bytes = record.size(), self._measure_log(record)
         with self._lock:
             if record.answer is not None:  # somebody waits for the answer to this very record
                 key = (record.id,)
             elif id := self.repeat(key, record.count, record.time):  # another thread was faster
                 return id
             self._counters.captured += record.count
-            if not self._has_room(size, record.ended):
+            is_repeat = len(key) > 3
+            if not is_repeat and not self._has_room(size, record.ended):
                 self._counters.drop(NO_ROOM, record.count)  # the next record tells the node
                 return ""
-            if self._count_distinct() >= ALONE:
-                key = key[:2]
             if key in self._records:  # its count has reached the limit
                 full = self._records[key]
-                self._records[(full.id,)] = full
+                self._records[key[0], full.id] = full
             self._records[key] = record
-            if len(key) > 3:
-                self._count_log(record)
+            if is_repeat:
                 self._repeats.add(key)
-            self._bytes += size
+            self._account(key, record, size, 1)
             return record.id
 
-    def _count_log(self, record: Capture) -> None:
+    def _account(self, key: Key, record: Capture, size: int, sign: int) -> None:
+        """Add a record to the figures of the queue, or subtract it if `sign` is -1."""
+        if key in self._repeats:
+            self._repeat_bytes += sign * (size + record.log_bytes)
+            return
+        self._bytes += sign * size
+        self._log_bytes += sign * record.log_bytes
+        if waiting := self._by_place.pop(key[0], 0) + sign:
+            self._by_place[key[0]] = waiting
+
+    def _measure_log(self, record: Capture) -> int:
         """Successive records share most of their log lines, so only the new lines count."""
-        for line in takewhile(lambda line: line is not self._last_line, reversed(record.logs)):
-            self._log_bytes += len(line if isinstance(line, str) else line.text)
+        size = 0
+        for line in reversed(record.logs):
+            if line is self._last_line:
+                break
+            size += len(line if isinstance(line, str) else line.text)
         self._last_line = record.logs[-1] if record.logs else None
+        return size
 
     def fold_repeats(self) -> None:
         """Add up the single repeats that still wait, if they are many. Their counts matter more than their details."""
@@ -138,9 +173,9 @@ class RecordQueue:
                     self._remove(key)
 
     def _remove(self, key: Key) -> None:
-        self._bytes -= self._records.pop(key).size()
+        record = self._records.pop(key)
+        self._account(key, record, record.size(), -1)
         self._repeats.discard(key)
-        self._log_bytes = self._log_bytes if self._repeats else 0
 
     def release(self) -> None:
         """Hold no record any longer."""

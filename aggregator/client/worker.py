@@ -78,7 +78,8 @@ class Worker:
             sender.close()
 
     def choose_key(self, key: Key) -> Key:
-        """`key`, or one that no other error has."""
+        """Return `key`, a wider key if the queue is crowded, or a key that no other error has."""
+        key = self._waiting.widen(key)
         if not self._waiting.keeps_single(key, time.monotonic()) or (
             self._sender and self._sender.is_away()
         ):

@@ -26,7 +26,7 @@ class Program:
         self, place: str, message: str = "", count: int = 1, now: float = 0.0, ended: bool = False
     ) -> str:
         """Report an error at line `place`, and return the id of its record."""
-        key = (place, "options", message)
+        key = self.waiting.widen((place, "options", (message,)))
         id = self.waiting.repeat(key, count, now)
         if not id:
             self.made += 1
@@ -88,10 +88,52 @@ def test_an_equal_error_is_added_to_the_record_that_waits() -> None:
 def test_in_a_storm_errors_from_the_same_lines_share_a_record() -> None:
     program = Program()
     for number in range(100_000):
-        assert program.report("ab"[number % 2], f"order {number}")
+        assert program.report("ab"[number % 2], f"order {1_000 + number}")
     records = program.take()
     assert len(records) == ALONE + 2
     assert total(records) == {"a": 50_000, "b": 50_000}
+
+
+def spell(number):
+    return "".join(chr(ord("a") + int(digit)) for digit in str(number))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("message", "common", "rare"),
+    [
+        ("page {number} was answered with HTTP {}", "503", "404"),
+        ("user '{word}' got HTTP {} after {number} ms", "503", "404"),
+        ("user {word} got HTTP {}", "503", "404"),
+        ("{} for url: https://shop.example/{word}", "502 Bad Gateway", "404 Not Found"),
+        ("order 1000{number} has no attribute {}", "'city'", "'phone'"),
+        ("[Errno {}] cannot save order 1000{number}", "5", "28"),
+        ("{}: '/data/{word}.csv'", "No such file or directory", "Permission denied"),
+    ],
+)
+def test_different_errors_from_one_line_keep_their_counts(message, common, rare):
+    program, is_rare = Program(), {}
+    for number in range(3_000):
+        text = message.format(common if number % 10 else rare, number=number, word=spell(number))
+        assert is_rare.setdefault(program.report("a", text), not number % 10) == (not number % 10)
+    assert sum(each.count for each in program.take() if is_rare[each.id]) == 300
+
+
+@pytest.mark.long
+def test_a_place_that_fills_the_queue_does_not_combine_the_errors_of_another_place():
+    program = Program()
+    for number in range(2_000):
+        program.report("a", spell(number))
+    assert program.report("b", "no column 'city'") != program.report("b", "no column 'phone'")
+    assert total(program.take()) == {"a": 2_000, "b": 2}
+
+
+@pytest.mark.long
+def test_the_totals_stay_exact_if_hundreds_of_places_have_ever_new_messages():
+    program = Program()
+    for number in range(380 * 20):
+        program.report(f"place{number % 380}", f"{spell(number)} HTTP {400 + number % 199}")
+    assert list(total(program.take()).values()) == [20] * 380
 
 
 @pytest.mark.parametrize("others", [0, ALONE])

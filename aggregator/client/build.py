@@ -44,6 +44,7 @@ if TYPE_CHECKING:
 FRAMES_KNOWN = 4_096  # remembered; then all are forgotten
 LINES_KNOWN = 128  # of another program; its records share most lines of log and stack trace
 SNIPPETS_KNOWN = 256
+NAMES_KNOWN = 64  # of exception types, and as many of threads
 SNIPPET_LINES = 3  # before the failing line, and after it
 SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep
@@ -56,12 +57,15 @@ class Builder:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self._variables: dict[str, str] = {}
+        self._variables: object = None  # a copy of the environment
+        self._home = ""
         self._secrets: list[str] = []  # the values of secret variables
         self._redact_line = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.LOG_LINE_CHARS))
         self._snippet = lru_cache(SNIPPETS_KNOWN)(self._read_snippet)
+        self._redact_name = lru_cache(NAMES_KNOWN)(partial(self._redact, chars=limits.NAME_CHARS))
+        self._thread_context = lru_cache(NAMES_KNOWN)(self._describe_thread)
         self._read_environment()
-        self._process = redact_context(describe_process(settings), home(), self._secrets)
+        self._process = redact_context(describe_process(settings), self._home, self._secrets)
         self._frames: dict[tuple[int, int], tuple[CodeType, Map]] = {}
 
     def record(self, capture: Capture) -> Map:
@@ -71,7 +75,7 @@ class Builder:
         release = _read_release(capture.release or self.settings.release)
         fields: Map = {
             "id": capture.id,
-            "type": self._redact(capture.type, limits.NAME_CHARS),
+            "type": self._redact_name(capture.type),
             "service": service[: limits.NAME_CHARS],
             "release": release[: limits.NAME_CHARS],
             "environment": self.settings.environment[: limits.NAME_CHARS],
@@ -104,10 +108,10 @@ class Builder:
         return self._redact(message, limits.MESSAGE_CHARS)
 
     def redact_whole(self, text: str) -> str:
-        return make_private(text, home(), self._secrets)
+        return make_private(text, self._home, self._secrets)
 
     def redact_trace(self, lines: Sequence[str]) -> str:
-        return "\n".join(self._redact_log(lines))
+        return "\n".join(self._redact_log(lines)) if lines else ""
 
     def _exception(self, taken: ExceptionSnapshot) -> Map:
         places = [frame for frame in taken.frames if not is_own(frame[0])]
@@ -135,7 +139,7 @@ class Builder:
         frame = self._describe_frame(code, line, module)
         if not variables:
             return frame
-        shown = redact_context(variables, home(), self._secrets)
+        shown = redact_context(variables, self._home, self._secrets)
         short = {name: hide_queries(text)[:VARIABLE_CHARS] for name, text in shown.items()}
         return {**frame, "variables": short}
 
@@ -147,7 +151,7 @@ class Builder:
         frame: Map = {
             "function": code.co_qualname[: limits.NAME_CHARS],
             "module": str(module or "")[: limits.NAME_CHARS],
-            "file": home_to_tilde(file, home())[: limits.NAME_CHARS],
+            "file": home_to_tilde(file, self._home)[: limits.NAME_CHARS],
             "line": line or 0,
             "source": self._redact(_read_statement(file, line or 0), SOURCE_CHARS),
         }
@@ -183,28 +187,35 @@ class Builder:
             given["logged"] = hide_queries(logged)
         if capture.is_foreign:
             process = {name: self._process[name] for name in ("host", "library")}
-            return process | redact_context(given, home(), self._secrets)
+            return process | redact_context(given, self._home, self._secrets)
         own: Map = {
-            "cwd": working_directory(),
-            "thread": capture.thread,
             "frames_left_out": sum(taken.left_out for taken in capture.chain),
             "notes": [note for taken in capture.chain for note in taken.notes],
         }
         own = {name: value for name, value in own.items() if value}
-        return self._process | redact_context({**own, **given}, home(), self._secrets)
+        shared = self._thread_context(working_directory(), capture.thread)
+        return shared | redact_context(own | given, self._home, self._secrets)
+
+    def _describe_thread(self, directory: str, thread: str) -> Map:
+        own = {name: value for name, value in (("cwd", directory), ("thread", thread)) if value}
+        return self._process | redact_context(own, self._home, self._secrets)
 
     def _redact_fields(self, fields: Map) -> Map:
-        shown = redact_context(fields, home(), self._secrets) if fields else {}
+        shown = redact_context(fields, self._home, self._secrets) if fields else {}
         return {name: hide_queries(str(text))[: limits.NAME_CHARS] for name, text in shown.items()}
 
     def _read_environment(self) -> None:
         """Programs often load their secrets after `install`, for example from a `.env` file."""
-        # another thread may remove a variable meanwhile
-        variables = {name: os.environ.get(name, "") for name in os.environ}
-        if variables != self._variables:
-            self._variables, self._secrets = variables, find_secret_values(variables)
-            self._redact_line.cache_clear()
-            self._snippet.cache_clear()
+        # Decoding the variables costs far more than comparing their bytes. A replacement of `os.environ` has none.
+        stored = getattr(os.environ, "_data", os.environ)
+        if stored == self._variables:
+            return
+        copy = dict(stored)
+        # Another thread may remove a variable meanwhile.
+        secrets = find_secret_values({name: os.environ.get(name, "") for name in os.environ})
+        self._variables, self._secrets, self._home = copy, secrets, home()
+        for cache in (self._redact_line, self._redact_name, self._snippet, self._thread_context):
+            cache.cache_clear()
 
     def _redact(self, text: str, chars: int) -> str:
         """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""

@@ -14,6 +14,13 @@ from aggregator.steps import Slowly, finish
 
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
+# Each rule of `hide_multiline` needs one of these texts in the joined lines. Most logs have none of them.
+_MULTILINE_NEEDLES = (
+    "PRIVATE KEY",
+    *("[\n", "{\n", "(\n", "secrets:", "passwords:", "credentials:"),  # the start of a block
+    *("alue: ", "alue': ", 'alue": '),  # the field `value`
+    "\\\n",  # a continued command
+)
 _QUERY = lazy_pattern(
     r"(?P<login>://[\w.\-]{0,256}+:(?!\d{1,5}+[/?\"'])(?>(?:(?!://)[^\s@\"']){0,256})@)"  # a password may have `?`
     r"|(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*"
@@ -101,6 +108,9 @@ def hide_queries(line: str) -> str:
 
 def hide_multiline(lines: Sequence[str]) -> list[str]:
     """`lines` without the secrets that run over several of them. All other secrets stay."""
+    text = "\n".join((*lines, ""))
+    if not any(map(text.__contains__, _MULTILINE_NEEDLES)):
+        return list(lines)
     return _hide_continued(_hide_values(_hide_blocks(_hide_keys(lines))))
 
 

@@ -66,7 +66,7 @@ _HOME = lazy_pattern(
 
 def home_to_tilde(text: str, home: str = "") -> str:
     """`text` with `~` for home directories: those of all common systems, and `home`."""
-    if len(home) > 1:
+    if len(home) > 1 and home.rstrip("/") in text:
         text = re.sub(rf"{re.escape(home.rstrip('/'))}(?![\w.\-])", "~", text)
     may_have_home = "/home/" in text or "/root" in text or "Users" in text or "Documents" in text
     return _HOME().sub("~", text) if may_have_home else text
@@ -74,7 +74,7 @@ def home_to_tilde(text: str, home: str = "") -> str:
 
 def make_private(text: str, home: str = "", known: Sequence[str] = ()) -> str:
     """`text` without its secrets and the `known` ones, and with `~` for home directories."""
-    if not known and is_plain(text):
+    if is_plain(text) and not any(map(text.__contains__, known)):
         return home_to_tilde(text, home)
     return finish(make_private_in_steps(text, home, known))
 

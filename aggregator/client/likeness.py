@@ -10,10 +10,11 @@ import re
 from aggregator.output.http_status import find_status
 
 # The group matches texts whose digits may name an error: a quotation, an error code, the base of a number, or an HTTP
-# status. The other alternative matches a UUID or a number that is not part of a word, an address or a version.
+# status. The other alternative matches a UUID or a number that is not part of a word, a date, an address or a version.
 _VALUE = re.compile(
     r"""(?<![\w.\-])(?:('[^']{0,200}+'|"[^"]{0,200}+"|(?i:errno|winerror|base|http)[ /][\d.]++|[45]\d\d(?![\w\-]))"""
-    r"|(?<!:)(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9]{1,19}+(?:\.[0-9]{1,19}+)?)(?![\w\-]|[.:]\w))"
+    r"|(?<!:)(?<!\d/)(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9]{1,19}+(?:\.[0-9]{1,19}+)?)"
+    r"(?![\w\-]|[.:]\w|/\d))"
 )
 
 

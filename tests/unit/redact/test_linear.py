@@ -41,6 +41,7 @@ MODULES = modules_of(
     "aggregator.output",
     "aggregator.ci.logs.outside",
     "aggregator.client.ending",
+    "aggregator.client.likeness",
     "aggregator.client.python_names",
 )
 FIXERS = modules_of("aggregator.pulls.fix", "aggregator.pulls.fixers")

@@ -63,7 +63,7 @@ LIBRARY_CIRCLES = {
 
 # A package of `aggregator` imports only from its own layer and from those above it in this list.
 LAYERS = (
-    {"commands", "limits", "reason", "shapes", "text", "times", "steps", "upgrade"},
+    {"commands", "limits", "reason", "shapes", "text", "times", "steps", "upgrade", "user_bit"},
     {"redact", "output"},
     {"records", "counts", "rule", "state"},
     {"signature", "cluster", "github", "occurrences"},
@@ -89,6 +89,7 @@ CLIENT_USES = {
     "aggregator.shapes",
     "aggregator.steps",
     "aggregator.times",
+    "aggregator.user_bit",
     "msgpack",
     "node.cli",
 }

@@ -6,62 +6,26 @@ held record, which has the message and the log lines of its first finding.
 """
 
 import re
-from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
 from aggregator import limits
 from aggregator.client.build import Builder
-from aggregator.client.capture import Answer
 from aggregator.client.client import Client
+from aggregator.client.confirmations import Confirmations, ShapeAnswer, recall
 from aggregator.client.excerpt import Excerpts
 from aggregator.client.job import prepare_trace
 from aggregator.client.queue import ALONE
 from aggregator.output.stream import Finding
-from aggregator.shapes import TEXT_CHARS, VERSION, Freedom, Shape, read_freedom, read_shape
+from aggregator.shapes import TEXT_CHARS, read_shape
 
 FLUSH_SECONDS = 10.0  # Reading waits this long for a busy node. Then records go to the spool.
 SHAPES = 2_048  # Beyond this many shapes, the least recently used shape is evicted.
-VARIANTS = 16  # This many errors of one shape are folded, such as `HTTP 503` and `HTTP 404`.
 HELD = 512  # When this many records are held, all of them are sent.
 
 _NUMBERS = re.compile(
     r"""('[^']{0,200}+'|"[^"]{0,200}+"|\[\w{1,20}+ [0-9]++\])|(?<![\w.\-])[0-9]++(?!\w)"""
 )
-
-
-class Confirmations:
-    """The node's answers about one shape. Each holds only for the fixed values of the record that asked."""
-
-    def __init__(self) -> None:
-        self.sent = 0  # records since the last new confirmation
-        self._variants: tuple[tuple[Freedom, tuple[str, ...]], ...] = ()
-
-    def find(self, shape: Shape) -> int | None:
-        """The number of the confirmed error that has these values."""
-        for number, (freedom, fixed) in enumerate(self._variants):
-            if freedom.mask(shape.values) == fixed:
-                return number
-        return None
-
-    def add(self, shape: Shape, freedom: Freedom) -> None:
-        """The sender thread calls this."""
-        if len(self._variants) < VARIANTS and self.find(shape) is None:
-            self._variants += ((freedom, freedom.mask(shape.values)),)
-            self.sent = 0
-
-
-class ShapeAnswer(Answer):
-    shape_version = VERSION
-
-    def __init__(self, shape: Shape, confirmations: Confirmations) -> None:
-        super().__init__()
-        self._shape, self._confirmations = shape, confirmations
-
-    def give(self, accepted: bool, known: Mapping[str, Any]) -> None:
-        if accepted and (freedom := read_freedom(known, self._shape)):
-            self._confirmations.add(self._shape, freedom)
-        super().give(accepted, known)
 
 
 class FoldingReporter:
@@ -91,9 +55,8 @@ class FoldingReporter:
         message = self._builder.redact_message(message)
         stack = self._prepare(tuple(trace.lines))[1] if trace else ""
         shape = read_shape(message, (), stack)
-        known = self._recall(
-            hash((service, foreign, finding.level, type, shape.key if shape else (message, stack)))
-        )
+        key = hash((service, foreign, finding.level, type, shape.key if shape else (message, stack)))
+        known = recall(self._shapes, key, SHAPES)
         if shape and (variant := known.find(shape)) is not None:
             self._hold((known, variant), finding, service, foreign)
         elif not shape and known.sent:  # an identical repeat needs no confirmation
@@ -119,12 +82,6 @@ class FoldingReporter:
     def close(self) -> None:
         self.send_held()
         self._client.worker.flush(FLUSH_SECONDS)
-
-    def _recall(self, key: int) -> Confirmations:
-        known = self._shapes[key] = self._shapes.pop(key, None) or Confirmations()
-        if len(self._shapes) > SHAPES:
-            del self._shapes[next(iter(self._shapes))]
-        return known
 
     def _hold(
         self, error: tuple[Confirmations, int], finding: Finding, service: str, foreign: bool

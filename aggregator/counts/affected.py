@@ -3,25 +3,16 @@
 The bitmap of an error has one bit for each user, chosen by a hash. Several users may share a bit, so the number is an
 estimate (linear counting), and the bitmap names nobody. Bitmaps of machines and windows are merged by OR. So a user who
 meets an error on two machines counts once.
-
-A user's bit is their BLAKE2b hash of 4 bytes, as a big-endian number modulo 512. Bit 0 is the lowest of the last
-byte.
 """
 
 import math
-from hashlib import blake2b
 
 from aggregator.text import plural
+from aggregator.user_bit import BITS
+from aggregator.user_bit import bit_of as bit_of
 
-BYTES = 64
-BITS = 8 * BYTES
+BYTES = BITS // 8
 MOST = 2_000  # users; more of them fill the bitmap, and it can no longer tell how many they are
-
-
-def bit_of(user: str) -> int:
-    """The bitmap of one user, as a number."""
-    digest = blake2b(user.encode(errors="replace"), digest_size=4).digest()
-    return 1 << int.from_bytes(digest) % BITS
 
 
 def pack(bitmap: int) -> bytes:

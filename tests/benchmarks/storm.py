@@ -77,7 +77,7 @@ WITHOUT_FOLDING = """
 import runpy
 from unittest.mock import patch
 
-with patch("aggregator.client.folding.read_freedom", return_value=None):
+with patch("aggregator.client.confirmations.read_freedom", return_value=None):
     runpy.run_module("aggregator", run_name="__main__")
 """
 

@@ -20,6 +20,7 @@ Running programs load these files after an upgrade, so they never move. Each top
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored,
   killed_tasks
 - from exception to record: capture, own_code, log_fields, queue, build
+- storms: storm, confirmations, likeness, sent_users
 - facts about the machine and the packages: machine, disks, packages
 - hangs: progress, watchdog, stacks, awaits, hang_report, hang; for `exec`: silence
 - delivery: worker, sender, handover, outbox, spool, transport, connection

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from types import CodeType, FrameType, TracebackType
     from typing import Any
 
+    from aggregator.client.settings import Settings
+
     # code, line, name of the module, variables
     FrameSnapshot = tuple[CodeType, int, object, dict[str, str]]
     # an exception, and its link and parent as in `ExceptionSnapshot`
@@ -243,8 +245,10 @@ class Capture:
         "logs",
         "machine_facts",
         "message",
+        "place",
         "release",
         "service",
+        "settings",
         "severity",
         "stack_trace",
         "thread",
@@ -279,6 +283,10 @@ class Capture:
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
         self.counted = False  # likewise
         self.held_since = float("-inf")  # monotonic seconds; see `queue`
+        self.place: tuple[object, ...] = ()  # the lines and options of its key, if it may be folded
+        self.settings: Settings | None = (
+            None  # The program may call `install` again while the record waits.
+        )
         self.count = 1  # occurrences
         self.answer: Answer | None = None  # somebody waits for it
 

@@ -59,6 +59,7 @@ class Client:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
+        self._deployment = ""
         self.log = Logs(settings.log_lines)
         self.worker = Worker(lambda: self.settings)
         self._hooks = Hooks(self)
@@ -79,6 +80,8 @@ class Client:
     def configure(self, settings: Settings) -> None:
         """Use `settings` from now on."""
         self.settings = settings
+        # This is part of each key. It is text, because a program may give a release that cannot be hashed.
+        self._deployment = repr((settings.service, settings.release, settings.environment))
         self.log.length = settings.log_lines
         name_own_code(settings.own_code)
         self._hooks.set(settings.hooks)
@@ -132,16 +135,19 @@ class Client:
         extra, fields = options.pop("extra", {}), options.pop("fields", ())
         messages = (message, *[read_message(linked[0]) for linked in chain[1:]])
         snapshots = earlier and earlier.chain
+        settings = self.settings
+        lines = id(snapshots) if snapshots else hash_places(chain)
+        may_fold = options.pop("may_fold", "answer" not in options)
+        origin, user = find_origin(exception, options["handled"], extra)
+        user = user if options.get("user") is None else options["user"]
         key = self.worker.choose_key(
-            (id(snapshots) if snapshots else hash_places(chain), _grouping(options), messages)
+            (lines, _grouping(options, self._deployment), messages), user, may_fold
         )
         record_id = self.worker.repeat(key, 1)
         if not record_id:
-            settings = self.settings
             capture = self._new_capture(message, type(exception).__qualname__, options, exception)
-            origin, user = find_origin(exception, options["handled"], extra)
             capture.context = {**origin, **capture.context}
-            capture.user = user if capture.user is None else capture.user
+            capture.user, capture.place = user, key[:2] if may_fold else ()
             if settings.log_lines and options.get("logs") is None:
                 capture.log_fields = read_log_fields((*fields, find_task_arguments(), extra))
             capture.chain = snapshots = snapshots or [
@@ -172,12 +178,14 @@ class Client:
             count = max(1, min(int(count), limits.COUNT))
             message, type = str(message)[:MESSAGE_CHARS], type or "Error"
             caller = find_caller()
+            may_fold = options.keys().isdisjoint(("place", "answer", "stack_trace", "ended"))
             place = options.pop("place", None) or (caller.f_code.co_filename, caller.f_lineno)
-            key = self.worker.choose_key((place, (type, _grouping(options)), (message,)))
+            grouping = type, _grouping(options, self._deployment)
+            key = self.worker.choose_key((place, grouping, (message,)), may_fold=may_fold)
             record_id = self.worker.repeat(key, count)
             if not record_id:
                 capture = self._new_capture(message, type, options)
-                capture.count = count
+                capture.count, capture.place = count, key[:2] if may_fold else ()
                 _measure_disk_if_full(capture, (message,))
                 record_id = self.worker.put(key, capture)
             return record_id
@@ -191,6 +199,7 @@ class Client:
         id = f"{self._id_prefix}-{next(self._ids)}"
         thread = options.get("thread") or threading.current_thread().name
         capture = Capture(id, time.time(), thread, message, type)
+        capture.settings = self.settings
         for name, value in options.items():
             if value is not None:
                 setattr(capture, name, value)
@@ -297,8 +306,8 @@ def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:
             capture.machine_facts = GAUGE.read_fresh_disk(time.monotonic())
 
 
-def _grouping(options: dict[str, Any]) -> tuple[object, ...]:
-    """The options that keep errors from the same lines apart."""
+def _grouping(options: dict[str, Any], deployment: str) -> tuple[object, ...]:
+    """Return the options and settings that keep errors from the same lines apart."""
     get = options.get
     fingerprint = get("fingerprint") or ()
     if fingerprint:
@@ -307,7 +316,7 @@ def _grouping(options: dict[str, Any]) -> tuple[object, ...]:
         )
         fingerprint = tuple(str(part)[:MESSAGE_CHARS] for part in parts)
     options["fingerprint"] = fingerprint
-    return fingerprint, get("service"), get("release"), get("severity"), get("handled")
+    return fingerprint, get("service"), get("release"), get("severity"), get("handled"), deployment
 
 
 def _cut(value: object) -> object:

@@ -365,6 +365,8 @@ class Hooks:
             line = Error(call.text).with_traceback(
                 TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
             )
+            # A held line may still give way to its exception, so its record must not be due before that.
+            options["may_fold"] = not call.is_held
             self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
             if told is not None:
                 mark_line(told, find_report(line))

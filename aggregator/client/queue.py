@@ -1,11 +1,13 @@
 """Errors that wait for the sender thread. A repeat only raises the count of its record.
 
 Errors are equal if they come from the same lines of code and have the same message, whatever their context. The record
-keeps the context of the first one. The fuller the queue is, the more the messages of one record may differ: see `widen`.
-So a burst loses nothing unless it comes from hundreds of places.
+keeps the context of the first one. The fuller the queue is, the more the messages of one record may differ, as
+`widen` shows. So a burst loses nothing unless it comes from hundreds of places.
 
 The node keeps single occurrences. So while there is room, the first repeats of a place get records of their own. These
 count towards no other bound, so they never cause different errors to be added up.
+
+After that, the place has a storm. A folded record collects the repeats of one error for a second before it is sent.
 
 While the node is away, records go to disk. Errors from lines that are already there are added up for a minute. So a
 program that always fails does not fill the disk. SIGKILL loses at most the repeats of the last minute.
@@ -16,6 +18,7 @@ The record of an exception that is raised further is held for a moment, because 
 from __future__ import annotations
 
 import math
+import time
 from itertools import islice
 
 from aggregator import limits
@@ -31,7 +34,8 @@ if TYPE_CHECKING:
     from aggregator.client.capture import Capture
     from aggregator.client.counters import Counters
 
-    # lines of code, options that change the grouping, messages; for a single repeat, also something unique
+    # lines of code, options that change the grouping, messages; for a single repeat, also the bit of a new user or 0,
+    # and something unique
     Key = tuple[Any, ...]
 
 RECORDS = 1_024
@@ -45,7 +49,13 @@ SINGLES, SINGLES_SECONDS = 1_000, 900.0
 PAUSE_SECONDS = 60.0
 HOLD_SECONDS = 2.0
 HELD = 32  # with so many waiting records, none is held
+FOLD_SECONDS = 1.0
+FOLDED = 256  # From this load on, folded records do not wait, so that they never cause different errors to be added up.
 PLACES = 512  # that are remembered while the node is away; then all are forgotten
+
+
+class FoldedKey(tuple["Any", ...]):
+    """The key of a record that waits for `FOLD_SECONDS`."""
 
 
 class RecordQueue:
@@ -66,6 +76,7 @@ class RecordQueue:
         self._repeats: set[Key] = set()
         self._repeat_bytes = 0  # the size of these records, with their log lines
         self._last_line: object = None  # the newest log line that was counted
+        self._folded: dict[Key, float] = {}  # when each folded record is due, in monotonic seconds
 
     def __len__(self) -> int:
         return len(self._records)
@@ -77,13 +88,27 @@ class RecordQueue:
         """Return the number of different records that wait. If they are large, each one counts as several."""
         return max(self._count_distinct(), (self._bytes + self._log_bytes) * RECORDS // BYTES)
 
+    def has_storm(self, key: Key) -> bool:
+        """Return whether the place of this error has used up its single records."""
+        return self._singles.get(key[0], 0) >= SINGLES
+
+    def is_crowded(self) -> bool:
+        return self._count_distinct() >= ALONE
+
+    def is_folding(self, key: Key) -> bool:
+        return key in self._folded
+
+    def admits(self, key: Key, load: int) -> bool:
+        """Return whether a record waits for `key`, or the queue is below `load`."""
+        return key in self._records or self._measure_load() < load
+
     def widen(self, key: Key) -> Key:
         """Return the narrowest key for an error that already has a record, or for which the queue has room."""
         if key in self._records or (load := self._measure_load()) < ALONE:
             return key
         place, options, messages = key
         key = place, options, hash(tuple(map(strip_numbers, messages)))
-        if self._count_distinct() < ALONE:
+        if not self.is_crowded():
             return key
         if self._by_place.get(place, 0) < FEW:
             load -= ALONE
@@ -105,6 +130,11 @@ class RecordQueue:
             and len(self._repeats) < SINGLES
             and self._bytes + self._repeat_bytes < BYTES // 2
         )
+
+    def keeps_user(self, key: Key) -> bool:
+        """Return whether this error would share a record, although there is room for a record that names its user."""
+        is_shared = key in self._records or isinstance(key, FoldedKey)
+        return is_shared and self._bytes + self._repeat_bytes < BYTES
 
     def repeat(self, key: Key, count: int, now: float) -> str:
         """Add `count` to the record that waits for `key`. Returns its id, or "" if none waits. `now`: Unix seconds."""
@@ -137,7 +167,11 @@ class RecordQueue:
             self._records[key] = record
             if is_repeat:
                 self._repeats.add(key)
+            elif isinstance(key, FoldedKey):
+                self._folded[key] = time.monotonic() + FOLD_SECONDS
             self._account(key, record, size, 1)
+            if self._folded and self._measure_load() >= FOLDED:
+                self._folded.clear()
             return record.id
 
     def _account(self, key: Key, record: Capture, size: int, sign: int) -> None:
@@ -168,24 +202,27 @@ class RecordQueue:
             first: dict[Key, Capture] = {}
             for key, record in list(self._records.items()):
                 is_single = key in self._repeats and record.count == 1 and not record.ended
-                if is_single and first.setdefault(key[:3], record) is not record:
-                    first[key[:3]].count += 1
+                if is_single and first.setdefault(key[:4], record) is not record:
+                    first[key[:4]].count += 1
                     self._remove(key)
 
     def _remove(self, key: Key) -> None:
         record = self._records.pop(key)
         self._account(key, record, record.size(), -1)
         self._repeats.discard(key)
+        self._folded.pop(key, None)
 
     def release(self) -> None:
         """Hold no record any longer."""
         with self._lock:
+            self._folded.clear()
             for record in list(self._records.values()):
                 record.held_since = -math.inf
 
     def mark_ended(self, id: str) -> bool:
         """The error of this record has ended the program. Returns False if it was sent already."""
         with self._lock:
+            self._folded.clear()
             for record in list(self._records.values()):
                 if record.id == id:
                     record.ended, record.handled, record.held_since = True, False, -math.inf
@@ -205,11 +242,14 @@ class RecordQueue:
     def seconds_held(self, now: float) -> float:
         """Until the first record may be sent."""
         with self._lock:
-            oldest = list(islice(self._records.values(), ALONE))
-            return min((self._hold_left(each, now) for each in oldest), default=0.0)
+            oldest = list(islice(self._records.items(), len(self._folded) + ALONE))
+            return min((self._hold_left(*each, now) for each in oldest), default=0.0)
 
-    def _hold_left(self, record: Capture, now: float) -> float:
-        return max(0.0, record.held_since + HOLD_SECONDS - now) if self._count_distinct() < HELD else 0.0
+    def _hold_left(self, key: Key, record: Capture, now: float) -> float:
+        if due := self._folded.get(key):
+            return max(0.0, due - now)
+        may_hold = self._count_distinct() - len(self._folded) < HELD
+        return max(0.0, record.held_since + HOLD_SECONDS - now) if may_hold else 0.0
 
     def _has_room(self, size: int, ended: bool) -> bool:
         if ended:
@@ -225,7 +265,7 @@ class RecordQueue:
             if not away:
                 self._written.clear()
             for key, record in self._records.items():
-                if not is_flush and self._hold_left(record, now):
+                if not is_flush and self._hold_left(key, record, now):
                     continue
                 if not away or record.ended or self._may_write(key[:2], now):
                     self._remove(key)

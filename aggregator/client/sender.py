@@ -12,6 +12,7 @@ from aggregator.client.access import is_spool_read
 from aggregator.client.build import Builder
 from aggregator.client.handover import SPOOLED_AT_ONCE, Handover
 from aggregator.client.machine import add_facts
+from aggregator.client.storm import Storms
 from aggregator.client.transport import Transport
 
 TYPE_CHECKING = False
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
     from aggregator.client.capture import Capture
     from aggregator.client.counters import Counters
-    from aggregator.client.queue import RecordQueue
+    from aggregator.client.queue import Key, RecordQueue
     from aggregator.client.settings import Settings
     from aggregator.client.worker import Flush
 
@@ -37,6 +38,7 @@ class Sender:
         self._counters = counters
         self._waiting = waiting
         self._builder = Builder(settings())
+        self.storms = Storms(lambda message: self._builder.redact_message(message))
         self._transport = Transport(settings, counters)
         self._outbox = self._transport.outbox
         self._flushes: list[Flush] = []
@@ -112,11 +114,14 @@ class Sender:
         return True
 
     def _add(self, capture: Capture) -> None:
-        settings = self._settings()
+        # A program that has been running since release 0.12.0 or earlier lacks `settings` and `place`.
+        settings = getattr(capture, "settings", None) or self._settings()
         if self._builder.settings is not settings:
             self._builder = Builder(settings)
         dropped = min(self._counters.unreported(), limits.COUNT)
         try:
+            if (place := getattr(capture, "place", ())) and self._needs_confirmation(place):
+                capture.answer = self.storms.ask(capture)
             record = self._builder.record(capture)
             add_facts(record, capture)
             if dropped:
@@ -128,6 +133,9 @@ class Sender:
                 capture.answer.give(False, {})
         else:
             self._counters.reported += dropped
+
+    def _needs_confirmation(self, place: Key) -> bool:
+        return (self._waiting.has_storm(place) or self._waiting.is_crowded()) and not self.is_away()
 
     def _finish(self, flush: Flush, now: float) -> bool:
         """Returns whether `flush` is over: everything is safe, the time is up, or the node is away."""

@@ -18,7 +18,8 @@ from queue import Empty, SimpleQueue
 
 from aggregator.client.counters import Counters
 from aggregator.client.handover import Handover, WaitBudget, is_in_event_loop
-from aggregator.client.queue import RecordQueue
+from aggregator.client.queue import ALONE, RECORDS, FoldedKey, RecordQueue
+from aggregator.client.sent_users import SentUsers
 from aggregator.client.settings import socket_paths
 
 TYPE_CHECKING = False
@@ -63,6 +64,8 @@ class Worker:
         self._waiting = RecordQueue(self._lock, self.counters)
         self._requests: SimpleQueue[Flush | Handover | None] = SimpleQueue()  # None: a new error
         self._budget = WaitBudget()
+        self._users = SentUsers()
+        self._latest = threading.local()  # `is_folded` describes the last error of each thread.
         self._thread = 0  # the id of the one that sends
         self._running = False
         self._lost = 0  # errors that an earlier flush has answered for
@@ -77,17 +80,40 @@ class Worker:
         if sender:
             sender.close()
 
-    def choose_key(self, key: Key) -> Key:
-        """Return `key`, a wider key if the queue is crowded, or a key that no other error has."""
-        key = self._waiting.widen(key)
-        if not self._waiting.keeps_single(key, time.monotonic()) or (
-            self._sender and self._sender.is_away()
-        ):
-            return key
-        return (*key, object()) if any(map(os.path.exists, socket_paths(self._settings()))) else key
+    def choose_key(self, key: Key, user: object = None, may_fold: bool = False) -> Key:
+        """Return the key of the record that takes this occurrence. A key that no other error has gives it its own."""
+        waiting = self._waiting
+        key = (self._fold(key) if may_fold else None) or waiting.widen(key)
+        is_single = waiting.keeps_single(key, time.monotonic())
+        if self._sender and self._sender.is_away():
+            return tuple(key)  # The queue has its own pause while the node is away.
+        keeps_user = user is not None and waiting.keeps_user(key)
+        new_user = self._users.add(key, user, time.time()) if keeps_user else 0
+        if (is_single or new_user) and any(map(os.path.exists, socket_paths(self._settings()))):
+            return (*key, new_user, object())
+        return key
+
+    def _fold(self, key: Key) -> Key | None:
+        """Return the key for all repeats of this error, if they are worth adding up and are known to be one error."""
+        sender, waiting = self._sender, self._waiting
+        has_storm = waiting.has_storm(key)
+        if sender is None or not (has_storm or waiting.is_crowded()):
+            return None
+        if has_storm and waiting.is_folding(key):  # This spares identical repeats the lookup.
+            return FoldedKey(key)
+        if error := sender.storms.find_error(key):
+            key, load = (*key[:2], error), RECORDS // 2
+        elif has_storm and sender.storms.is_identical_repeat(key):
+            load = ALONE
+        else:
+            return None
+        if not waiting.admits(key, load):
+            return None
+        return FoldedKey(key) if has_storm else key
 
     def repeat(self, key: Key, count: int) -> str:
         """Add `count` to a record that waits. Returns its id, or "" if none waits for `key`."""
+        self._latest.is_folded = isinstance(key, FoldedKey)
         id = self._waiting.repeat(key, count, time.time())
         if id and not self._running:  # no thread could be started before
             self._ensure_running()
@@ -106,9 +132,14 @@ class Worker:
         return id
 
     def mark_ended(self, id: str) -> bool:
-        return self._waiting.mark_ended(id)
+        """An error ends the program, so all folded records are due. Return False if no record with this id waits."""
+        is_waiting = self._waiting.mark_ended(id)
+        if self._running:
+            self._requests.put(None)
+        return is_waiting
 
     def release(self) -> None:
+        self._latest.is_folded = False
         self._waiting.release()
         if self._running:
             self._requests.put(None)
@@ -118,6 +149,8 @@ class Worker:
 
     def hand_over(self) -> None:
         """Wait until the socket or the spool has all errors that are not held, if this thread may wait."""
+        if getattr(self._latest, "is_folded", False):
+            return
         began = time.monotonic()
         seconds = self._budget.seconds_left(began)
         if seconds <= 0 or self._thread == threading.get_ident() or is_in_event_loop():

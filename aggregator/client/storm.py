@@ -1,0 +1,64 @@
+"""Recognises the repeats of an error in a storm, although their messages have different values.
+
+The sender thread asks the node about the shapes of the records that it sends. The threads that report errors look up
+the answers. They take no lock, because a race only costs one more record.
+"""
+
+from __future__ import annotations
+
+from aggregator.client.confirmations import Confirmations, ShapeAnswer, recall
+from aggregator.shapes import TEXT_CHARS, Shape, read_shape
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable, Sequence
+
+    from aggregator.client.capture import Capture
+    from aggregator.client.queue import Key
+
+SHAPES = 1_024  # Beyond this many shapes, the least recently used shape is evicted.
+RECENT = 128  # Beyond this many recent messages, all of them are forgotten.
+
+
+class Storms:
+    """`redact` returns a message as the node receives it."""
+
+    def __init__(self, redact: Callable[[str], str]) -> None:
+        self._redact = redact
+        self._shapes: dict[int, Confirmations] = {}  # by the hash of place, options and shape
+        self._recent: set[int] = set()  # the hashes of keys
+
+    def ask(self, capture: Capture) -> ShapeAnswer | None:
+        """Return an object for the node's answer, if this record should ask which of its values are free."""
+        shape = self._read_shape([each.message for each in capture.chain] or [capture.message])
+        if shape is None:
+            return None
+        known = recall(self._shapes, hash((capture.place, shape.key)), SHAPES)
+        if known.find(shape) is not None:
+            return None
+        known.sent += 1
+        # An answer may get lost or confirm nothing, so the 2nd, 4th, 8th … record asks. Many shapes never recur.
+        return ShapeAnswer(shape, known) if known.sent > 1 and known.sent.bit_count() == 1 else None
+
+    def find_error(self, key: Key) -> Hashable | None:
+        """Return a value that all messages of this error share, if the node has confirmed that they are one error."""
+        shape = self._read_shape(key[2]) if self._shapes else None
+        if shape is None or (known := self._shapes.get(hash((key[:2], shape.key)))) is None:
+            return None
+        variant = known.find(shape)
+        return None if variant is None else (known, variant)
+
+    def is_identical_repeat(self, key: Key) -> bool:
+        """Return whether this very error occurred a moment ago. Such repeats need no confirmation."""
+        if hash(key) in self._recent:
+            return True
+        if len(self._recent) >= RECENT:
+            self._recent = set()
+        self._recent.add(hash(key))
+        return False
+
+    def _read_shape(self, messages: Sequence[str]) -> Shape | None:
+        if sum(map(len, messages)) > TEXT_CHARS:
+            return None
+        message, *others = map(self._redact, messages)
+        return read_shape(message, others)

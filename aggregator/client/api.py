@@ -140,9 +140,9 @@ def capture(
     call returns the same id.
 
     While a node runs, the first 1,000 errors of a place in 15 minutes each get a record with its own id.
-    Further errors with the same message from the same lines of code share one record until it is sent.
-    The record keeps the context and log lines of the first error, and its id is returned.
-    While more than 128 different errors wait, errors from the same lines are combined even if their messages differ.
+    After that, the repeats of an error share one record for a second, even if values in their messages differ.
+    The record keeps the message, tags, context and log lines of the first occurrence, and its id is returned.
+    An occurrence that may raise the estimate of affected users still gets its own record.
     """
     client = _client
     if client is None:

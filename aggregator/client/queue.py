@@ -163,7 +163,7 @@ class RecordQueue:
                 return ""
             if key in self._records:  # its count has reached the limit
                 full = self._records[key]
-                self._records[key[0], full.id] = full
+                self._records[*key[:1], full.id] = full
             self._records[key] = record
             if is_repeat:
                 self._repeats.add(key)
@@ -202,8 +202,8 @@ class RecordQueue:
             first: dict[Key, Capture] = {}
             for key, record in list(self._records.items()):
                 is_single = key in self._repeats and record.count == 1 and not record.ended
-                if is_single and first.setdefault(key[:4], record) is not record:
-                    first[key[:4]].count += 1
+                if is_single and first.setdefault(key[:-1], record) is not record:
+                    first[key[:-1]].count += 1
                     self._remove(key)
 
     def _remove(self, key: Key) -> None:

@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from statistics import mean, median
 
-from tests.benchmarks import occurrences, rsyslog, sdk_port, storm
+from tests.benchmarks import library_storm, occurrences, rsyslog, sdk_port, storm
 from tests.benchmarks.cpu import count_stored, cpu, cpu_when_stored
 from tests.benchmarks.fleet_idle import idle_fleet
 from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
@@ -60,6 +60,13 @@ def measure_follow(rounds: int) -> str:
         unfolded.append(storm.cost_with_follow(UNFOLDED_STORM, is_folding=False))
         folded.append(storm.cost_with_follow(STORM))
     compare("CPU per log line in follow", folded, "sending every line", unfolded, " µs")
+    return ""
+
+
+def measure_library(rounds: int) -> str:
+    single, folded, sentry = zip(*(library_storm.measure() for _ in range(rounds)), strict=True)
+    compare("library's CPU per single failure", single, "sentry-sdk", sentry, " µs")
+    compare("library's CPU per folded failure", folded, "sentry-sdk", sentry, " µs")
     return ""
 
 
@@ -147,6 +154,7 @@ def measure_idle(_rounds: int) -> str:
 PARTS = {
     "socket": measure_socket,
     "follow": measure_follow,
+    "library": measure_library,
     "sentry": measure_sentry,
     "occurrences": measure_occurrences,
     "ingest": measure_ingest,

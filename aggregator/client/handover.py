@@ -42,6 +42,14 @@ class WaitBudget:
         self._spent += seconds
 
 
+def is_daemon_process() -> bool:
+    """Return whether `multiprocessing` will end this process with a signal, as it does with the workers of a pool."""
+    module = sys.modules.get("multiprocessing.process")
+    process = getattr(module, "_current_process", None)
+    # Celery registers its own kind of process there, and lets it end normally.
+    return module is not None and getattr(process, "daemon", False) and isinstance(process, module.BaseProcess)
+
+
 def is_in_event_loop() -> bool:
     """Whether other tasks share this thread, and would all have to wait."""
     loaded = sys.modules.get

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from aggregator.client.capture import Capture
     from aggregator.client.counters import Counters
-    from aggregator.client.queue import Key, RecordQueue
+    from aggregator.client.queue import RecordQueue
     from aggregator.client.settings import Settings
     from aggregator.client.worker import Flush
 
@@ -120,8 +120,8 @@ class Sender:
             self._builder = Builder(settings)
         dropped = min(self._counters.unreported(), limits.COUNT)
         try:
-            if (place := getattr(capture, "place", ())) and self._needs_confirmation(place):
-                capture.answer = self.storms.ask(capture)
+            if getattr(capture, "place", ()):
+                self._prepare_folding(capture)
             record = self._builder.record(capture)
             add_facts(record, capture)
             if dropped:
@@ -134,8 +134,10 @@ class Sender:
         else:
             self._counters.reported += dropped
 
-    def _needs_confirmation(self, place: Key) -> bool:
-        return (self._waiting.has_storm(place) or self._waiting.is_crowded()) and not self.is_away()
+    def _prepare_folding(self, capture: Capture) -> None:
+        self.storms.count(capture)
+        if (self._waiting.has_storm(capture.place) or self._waiting.is_crowded()) and not self.is_away():
+            capture.answer = self.storms.ask(capture)
 
     def _finish(self, flush: Flush, now: float) -> bool:
         """Returns whether `flush` is over: everything is safe, the time is up, or the node is away."""

@@ -7,6 +7,7 @@ the answers. They take no lock, because a race only costs one more record.
 from __future__ import annotations
 
 from aggregator.client.confirmations import Confirmations, ShapeAnswer, recall
+from aggregator.client.likeness import keep_words
 from aggregator.shapes import TEXT_CHARS, Shape, read_shape
 
 TYPE_CHECKING = False
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from aggregator.client.queue import Key
 
 SHAPES = 1_024  # Beyond this many shapes, the least recently used shape is evicted.
+FREQUENT = 100  # A rare error from the place of a storm is not folded before it has been sent this often.
 RECENT = 128  # Beyond this many recent messages, all of them are forgotten.
 
 
@@ -27,6 +29,18 @@ class Storms:
         self._redact = redact
         self._shapes: dict[int, Confirmations] = {}  # by the hash of place, options and shape
         self._recent: set[int] = set()  # the hashes of keys
+        self._counts: dict[int, int] = {}  # by the hash of place and words
+
+    def count(self, capture: Capture) -> None:
+        """Count a record by its words, which tell errors apart well enough to find the frequent ones."""
+        key = hash((capture.place[0], keep_words(capture.message)))
+        self._counts[key] = self._counts.pop(key, 0) + capture.count
+        if len(self._counts) > SHAPES:
+            del self._counts[next(iter(self._counts))]
+
+    def is_frequent(self, key: Key) -> bool:
+        place, _, messages = key
+        return self._counts.get(hash((place, keep_words(messages[0]))), 0) >= FREQUENT
 
     def ask(self, capture: Capture) -> ShapeAnswer | None:
         """Return an object for the node's answer, if this record should ask which of its values are free."""

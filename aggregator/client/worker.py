@@ -17,7 +17,7 @@ from _thread import start_new_thread  # if gevent replaces threads later, it mus
 from queue import Empty, SimpleQueue
 
 from aggregator.client.counters import Counters
-from aggregator.client.handover import Handover, WaitBudget, is_in_event_loop
+from aggregator.client.handover import Handover, WaitBudget, is_daemon_process, is_in_event_loop
 from aggregator.client.queue import ALONE, RECORDS, FoldedKey, RecordQueue
 from aggregator.client.sent_users import SentUsers
 from aggregator.client.settings import socket_paths
@@ -102,14 +102,16 @@ class Worker:
         if has_storm and waiting.is_folding(key):  # This spares identical repeats the lookup.
             return FoldedKey(key)
         if error := sender.storms.find_error(key):
-            key, load = (*key[:2], error), RECORDS // 2
+            shared, load = (*key[:2], error), RECORDS // 2
         elif has_storm and sender.storms.is_identical_repeat(key):
-            load = ALONE
+            shared, load = key, ALONE
         else:
             return None
-        if not waiting.admits(key, load):
+        if not waiting.admits(shared, load):
             return None
-        return FoldedKey(key) if has_storm else key
+        if has_storm and (waiting.is_folding(shared) or (sender.storms.is_frequent(key) and not is_daemon_process())):
+            return FoldedKey(shared)
+        return shared if waiting.is_crowded() else None
 
     def repeat(self, key: Key, count: int) -> str:
         """Add `count` to a record that waits. Returns its id, or "" if none waits for `key`."""

@@ -40,8 +40,8 @@ def fail(message, **options):
 """
 # After these lines, 20 occurrences have arrived, and 30 more wait in a folded record that is not due for an hour.
 FOLDING = """
-from aggregator.client import queue
-queue.SINGLES, queue.FOLD_SECONDS = 10, 3600
+from aggregator.client import queue, storm
+queue.SINGLES, storm.FREQUENT, queue.FOLD_SECONDS = 10, 10, 3600
 for number in range(50):
     fail(f"order {number} is late")
     if number < 20:
@@ -142,6 +142,19 @@ def test_logged_errors_are_folded_although_the_thread_waits_for_others(tmp_path,
     assert [each["count"] for each in node.records] == [1] * 20 + [30]
 
 
+def test_the_worker_of_a_pool_holds_nothing_back_because_a_signal_ends_it(tmp_path, node):
+    code = f"""
+import multiprocessing
+def work():{textwrap.indent(FOLDING, "    ")}
+with multiprocessing.get_context("fork").Pool(1) as pool:
+    pool.apply(work)
+    sys.stdin.read()
+"""
+    with start(tmp_path, SHOP + code) as process:
+        assert total(node.wait_records(50)) == 50
+        process.communicate(timeout=SECONDS)
+
+
 @pytest.fixture
 def install(node, tmp_path, monkeypatch):
     monkeypatch.setattr(queue, "FOLD_SECONDS", 3_600.0)
@@ -162,7 +175,7 @@ def storm(node, install, monkeypatch):
     monkeypatch.setattr(queue, "SINGLES", 3)
 
     def begin(**options):
-        fail(10, first=0, **options)
+        fail(100, first=0, **options)
         assert aggregator.flush(SECONDS)
         node.records.clear()
 
@@ -219,6 +232,14 @@ def test_a_new_error_from_the_place_of_a_storm_goes_at_once(node, storm):
     fail(50)
     fail(1, "the oven is cold")
     assert [each["message"] for each in node.wait_records(1)] == ["the oven is cold"]
+
+
+def test_a_rare_error_from_the_place_of_a_storm_keeps_its_occurrences(node, storm):
+    storm()
+    for first in (1_000, 2_000):
+        fail(20, "order {} has no address", first)
+        assert aggregator.flush(SECONDS)
+    assert [each["count"] for each in node.records] == [1] * 40
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])

@@ -47,7 +47,11 @@ def is_daemon_process() -> bool:
     module = sys.modules.get("multiprocessing.process")
     process = getattr(module, "_current_process", None)
     # Celery registers its own kind of process there, and lets it end normally.
-    return module is not None and getattr(process, "daemon", False) and isinstance(process, module.BaseProcess)
+    return (
+        module is not None
+        and getattr(process, "daemon", False)
+        and isinstance(process, module.BaseProcess)
+    )
 
 
 def is_in_event_loop() -> bool:

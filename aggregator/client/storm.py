@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from aggregator.client.queue import Key
 
 SHAPES = 1_024  # Beyond this many shapes, the least recently used shape is evicted.
-FREQUENT = 100  # A rare error from the place of a storm is not folded before it has been sent this often.
+FREQUENT = (
+    100  # A rare error from the place of a storm is not folded before it has been sent this often.
+)
 RECENT = 128  # Beyond this many recent messages, all of them are forgotten.
 
 

@@ -109,7 +109,9 @@ class Worker:
             return None
         if not waiting.admits(shared, load):
             return None
-        if has_storm and (waiting.is_folding(shared) or (sender.storms.is_frequent(key) and not is_daemon_process())):
+        if has_storm and (
+            waiting.is_folding(shared) or (sender.storms.is_frequent(key) and not is_daemon_process())
+        ):
             return FoldedKey(shared)
         return shared if waiting.is_crowded() else None
 

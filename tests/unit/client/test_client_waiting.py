@@ -107,6 +107,8 @@ def spell(number):
         ("user {word} got HTTP {}", "503", "404"),
         ("{} for url: https://shop.example/{word}", "502 Bad Gateway", "404 Not Found"),
         ("order 1000{number} has no attribute {}", "'city'", "'phone'"),
+        ("ORD-7000{number} has no attribute {}", "'city'", "'phone'"),
+        ("ORD-{number} failed: {}", "card_declined", "out_of_stock"),
         ("[Errno {}] cannot save order 1000{number}", "5", "28"),
         ("{}: '/data/{word}.csv'", "No such file or directory", "Permission denied"),
     ],

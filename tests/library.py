@@ -47,6 +47,8 @@ logged errors as log lines.
   error is sent.
   If no node runs, errors wait on disk, in a directory called the spool: 16 MiB while
   the program runs, and 48 MiB when it ends.
+- **[A storm is folded](promises.md#7-a-storm-is-cheap).** After 1,000 errors from one place, repeats are sent once a
+  second, and no thread waits for them. A fatal signal can lose that last second.
 
 The functions below never raise an exception, and only `flush` waits. Python's `help()` shows more about each.
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from aggregator.issues.code.built import find_uncompiled
 from aggregator.pulls.fix import Crash, find_file
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame
 
@@ -19,6 +20,7 @@ _PROPERTY = re.compile(
     r"""\b(?:reading|setting|evaluating|property|method) \\?['"`](?:[^'"]{0,200}\.)?([\w$#]++)[?!=]?\\?['"]"""
 )
 _AFTER_DOT = re.compile(r"(?<!\.)\.\s*+((?!\d)[\w$#]+)")
+_COMPUTED = re.compile(r"[\w$)\]]\[(?!\d)")
 _HIDDEN = re.compile(r"\[(?:redacted|email|card|cut)\]|…")
 
 # The ways in which runners print an exception. NAME stands for its type, and the group is its message.
@@ -82,9 +84,9 @@ def list_properties(records: Iterable[ErrorRecord], files: Mapping[str, str]) ->
             message = _first_line(record.message_of(index))
             if not (name := _read_property(message)):
                 continue
-            line = _read_failing_line(exception.frames, files)
+            code = _read_failing_code(exception.frames, files)
             # The name in `const { city } = address` follows no dot, but Node never quotes a computed name there.
-            if name in _AFTER_DOT.findall(line) or message.startswith("Cannot destructure property"):
+            if name in _AFTER_DOT.findall(code) or message.startswith("Cannot destructure property"):
                 names.append(name)
     return tuple(dict.fromkeys(names))
 
@@ -94,16 +96,21 @@ def _read_property(message: str) -> str:
     return found[1] if found else ""
 
 
-def _read_failing_line(frames: list[Frame], files: Mapping[str, str]) -> str:
-    """Most stack traces of JavaScript have no source, so the line then comes from the repository."""
+def _read_failing_code(frames: list[Frame], files: Mapping[str, str]) -> str:
+    """Most stack traces of JavaScript have no source, so the code then comes from the repository.
+
+    The line may have moved since the release, so the whole file counts unless that line has a computed access.
+    """
     if not frames:
         return ""
     frame = frames[-1]
     if frame.source:
         return frame.source
-    path = find_file(frame.file, files)
-    lines = files[path].split("\n") if path else []
-    return lines[frame.line - 1] if 0 < frame.line <= len(lines) else ""
+    if sources := find_uncompiled(frame.file, files):
+        return "\n".join(files[path] for path in sources)
+    text = files.get(find_file(frame.file, files) or "", "")
+    line = "".join(text.split("\n")[frame.line - 1 : frame.line])
+    return line if _COMPUTED.search(line) else text
 
 
 def mask_values(message: str) -> str:

@@ -50,7 +50,8 @@ def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping
     misses_error = not sentence and bool(reported.crashes or reported.tests)
     if misses_error:
         error = list_names([reported.crashes[0].type]) if reported.crashes else "error"
-        doubts.append(f"no test failed with the reported {error} before the change")
+        about = f" (the crash is about {list_names(reported.properties)})" if reported.properties else ""
+        doubts.append(f"no test failed with the reported {error} before the change{about}")
     if paths := find_silencing(checked.changes, files):
         doubts.append(
             f"it may hide the error: a new handler in {list_names(paths, 1)} only passes, logs or returns a constant"

@@ -133,11 +133,11 @@ def test_old_test_inside_a_new_comment_counts_as_removed():
 READING = "Cannot read properties of undefined (reading '%s')"
 
 
-def weigh_failures(message, before, line="", source=""):
+def weigh_failures(message, before, line="", source="", file="/app/src/mail.js"):
     """Weigh a change that repairs everything in `before`, for a crash in this line of the repository."""
-    frames = [Frame(file="/app/mail.js", line=2, source=source)]
+    frames = [Frame(file=file, line=2, source=source)]
     record = ErrorRecord(message=message, exceptions=[ExceptionInfo("TypeError", frames=frames)])
-    files = {"mail.js": f"user.zip1;\n{line}\n"}
+    files = {"src/mail.js": f"user.zip1;\n{line}\n"}
     reported = engine_fix(("true",), ("true",), record, files=files).reported
     checked = Checked(True, True, (), "", comparison=Comparison(repaired=tuple(before.red)))
     return weigh_proof(checked, Runs(CheckRun(True), before, CheckRun(True)), reported, files)
@@ -155,7 +155,6 @@ def fail_with(*messages):
         (READING, "return homes[key];", False),
         (READING, "return homes[zip1].zip10;", False),
         (READING, "return [...zip1, homes[key]];", False),
-        (READING, "", False),
         ("Cannot set properties of null (setting '%s')", "home.zip1 = 1;", True),
         ("Cannot read property '%s' of undefined", "home.zip1", True),
         ("Cannot destructure property '%s' of 'home' as it is null.", "const { zip1 } = home;", True),
@@ -171,6 +170,13 @@ def test_property_must_match_if_the_failing_line_names_it(message, line, is_code
             bool(weigh_failures(message % "zip1", fail_with(message % "zip2"), **place).doubts)
             is is_code
         )
+
+
+@pytest.mark.parametrize("place", [{"line": "// moved"}, {"line": "a[b]", "file": "/app/dist/mail.js"}])
+def test_whole_file_counts_if_the_line_has_moved_or_is_compiled(place):
+    (doubt,) = weigh_failures(READING % "zip1", fail_with(READING % "zip2"), **place).doubts
+    assert doubt.endswith("(the crash is about `zip1`)")
+    assert not weigh_failures(READING % "ann", fail_with(READING % "bob"), **place).doubts
 
 
 def test_failure_with_the_exact_message_is_quoted():

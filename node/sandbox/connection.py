@@ -130,7 +130,8 @@ class Connection:
     async def _run(self, action: str, **arguments: object) -> CheckRun:
         run = decode_answer(await self._ask(action, **arguments)).run
         sizes = (len(name) + len(each.message) for name, each in (run.tests or {}).items())
-        if max(len(run.output), len(run.earlier)) > MAX_OUTPUT or any(size > MAX_PATH for size in sizes):
+        texts = run.output, run.earlier, *map("".join, run.printed_failures)
+        if max(map(len, texts)) > MAX_OUTPUT or any(size > MAX_PATH for size in sizes):
             raise SandboxError("the sandbox sent an answer that is too large")
         return replace(run, output=self._hide(run.output))  # before a reason cuts a secret in two
 

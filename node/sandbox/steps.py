@@ -232,7 +232,7 @@ async def compare_change(
 def _list_failures(runs: Runs, fix: Fix, comparison: Comparison | None) -> tuple[tuple[str, str], ...]:
     """List the tests that the change breaks, and the reported tests that it has not repaired."""
     if comparison is None:
-        return ()
+        return runs.after.printed_failures[:_FAILURES]
     unrepaired = find_reported(runs.baseline, fix.reported).intersection(comparison.still_red)
     names, messages = [*comparison.broken, *sorted(unrepaired)], runs.after.red
     return tuple((name, messages[name]) for name in names[:_FAILURES])

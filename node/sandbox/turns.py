@@ -42,5 +42,5 @@ async def take_turns(
         result = choose_turn(first, second)
     else:
         result = first
-    # These fields serve only the second turn, so they are neither stored nor published.
-    return replace(result, failures=(), usage="")
+    # The messages and the usage serve only the second turn, so they are neither stored nor published.
+    return replace(result, failures=tuple((name, "") for name, _ in result.failures), usage="")

@@ -62,7 +62,7 @@ def _list_findings(first: Checked) -> dict[str, object]:
         ]
     if first.proof:
         findings["failure_without_your_change"] = _quote_lines(first.proof.failure)
-    elif not first.failures:
+    elif not (first.failures and first.comparison):
         findings["output_of_the_check"] = redact_strictly(first.output).splitlines()
     findings["your_explanation"] = _quote_lines(_remove_credit(first.explanation))
     return findings

@@ -43,6 +43,8 @@ class CheckRun(msgspec.Struct, frozen=True):
     timed_out: bool = False
     seconds: float = 0
     earlier: str = ""  # the parts before `output` that may show the reported error
+    # These names and messages of failed tests come from the output. They explain a verdict, but never decide it.
+    printed_failures: tuple[tuple[str, str], ...] = ()
 
     @property
     def searched(self) -> str:

@@ -34,6 +34,10 @@ def why_wrong(checked: Checked) -> str:
         return "no new or reported test goes from red to green"
     if not checked.failed_before:
         return "the check passes even without the fix"
+    if checked.failures and not comparison:
+        return (
+            f"the check fails even with the fix, in {list_names([name for name, _ in checked.failures])}"
+        )
     output = plain(redact_strictly(checked.output)[-LAST_CHARS:])
     if not checked.passed_after or not checked.changes:
         problem = "the check fails even with the fix" if checked.changes else "the fixer changed nothing"

@@ -14,6 +14,13 @@ import time
 from typing import Any, NamedTuple
 
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
+# This matches a failed test of `node --test`, Go or Cargo, with the indented lines after it.
+FAILURE = re.compile(
+    r"^ {0,40}(?:not ok \d+ - |✖ (?!failing tests)|--- FAIL: |test (?=\S+ \.\.\. FAILED$))(?!.*# TODO)"
+    r"(.{1,200}?)(?: \([\d.]+m?s\)| \.\.\. FAILED)?$((?:\n(?: .{0,300})?$){0,16})",
+    re.MULTILINE,
+)
+FAILURES = 10
 GRACE = 5  # seconds in which an interrupted engine can write its diagnosis
 OUTPUT_BYTES = 16 * 1024
 SEARCHED_BYTES = 16 * 1024**2
@@ -49,8 +56,12 @@ class Shell(NamedTuple):
             cut = output.seek(max(0, output.seek(0, os.SEEK_END) - OUTPUT_BYTES))
             text = COLOUR.sub("", output.read(OUTPUT_BYTES).decode(errors="replace"))
             start = os.pread(output.fileno(), min(cut + AROUND, SEARCHED_BYTES), 0) if cut else b""
+        earlier = COLOUR.sub("", start.decode(errors="replace"))
+        # The two parts overlap, and the last line of the first part may end in the middle of a secret.
+        failures = {} if passed else dict(FAILURE.findall(earlier.rpartition("\n")[0] + "\n.\n" + text))
         return {
-            "earlier": find_excerpts(COLOUR.sub("", start.decode(errors="replace")), self.keywords),
+            "earlier": find_excerpts(earlier, self.keywords),
+            "printed_failures": list(failures.items())[:FAILURES],
             "succeeded": passed,
             "output": text,
             "timed_out": timed_out,

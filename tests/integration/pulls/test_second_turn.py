@@ -73,3 +73,13 @@ async def test_second_turn_gets_the_output_of_an_unknown_runner():
     fix = plan_turns([BREAK, PROVE], [REPAIR, QUOTE_TASK], f"{check}\n{UNITTEST}")
     checked = await check_fix(fix, PROJECT)
     assert "one is lost" in checked.explanation.partition("output_of_the_check")[2]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("line", ["not ok 7 - one", "✖ one (0.5ms)", "--- FAIL: one (0.00s)"])
+async def test_failure_far_before_the_end_of_the_output_is_named(line):
+    fails = f"echo '{line}'; echo '  expected a number'; seq 9000; exit 1"
+    check = f"python -c 'from mean import mean; assert mean([1])' || {{ {fails}; }}"
+    checked = await check_fix(plan_turns([BREAK], ["echo >>mean.py", QUOTE_TASK], check), PROJECT)
+    assert "expected a number" in checked.explanation
+    assert why_wrong(checked) == "the check fails even with the fix, in `one`"

@@ -60,3 +60,16 @@ async def test_second_turn_gets_only_what_is_left_and_its_failure_makes_the_cost
 
     result = await take_turns(FIX, {"AGENT_MODEL_NAME": "m"}, Limits(), run_turn, lambda: Checkout({}))
     assert (given, result) == (allowed, replace(WEAK, cents=cents))
+
+
+def test_reason_for_a_withdrawal_reaches_the_reader():
+    second = replace(BROKEN, changes=(), explanation="The caller is wrong")
+    assert choose_turn(BROKEN, second) == second
+    kept = choose_turn(WEAK, second)
+    assert kept.changes == WEAK.changes
+    assert kept.doubts[-1] == 'the coding agent later withdrew it: "The caller is wrong"'
+
+
+def test_revised_change_does_not_inherit_the_description_of_the_first():
+    first = replace(BROKEN, explanation="Title: Truncate\nCause: a float\nChange: int()")
+    assert choose_turn(first, replace(GOOD, changes=REVISED)).explanation == "Cause: a float"

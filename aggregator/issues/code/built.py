@@ -26,7 +26,8 @@ def find_installed(file: str, paths: Collection[str]) -> list[str]:
     inner = read_package_path(file)
     roots = _find_roots(inner, paths) if inner else []
     # If `shop` is a package, then `shop/redis/client.py` is not the module `redis.client`.
-    return [root + inner for root in roots if f"{root}__init__.py" not in paths]
+    # Many projects have a stray `__init__.py` in their root or in `src`, which are no packages.
+    return [root + inner for root in roots if root in ("", "src/") or f"{root}__init__.py" not in paths]
 
 
 def find_uncompiled(file: str, paths: Collection[str]) -> list[str]:

@@ -233,7 +233,7 @@ def print_suggestion(
         line = quote(ran[0].replace("\n", "; "))
         command = f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {line}"
         print(
-            "note: the node guessed the test command. To check every fix with it, run:\n"
+            "note: the node chose the test command. To check every fix with it, run:\n"
             f"  {escape_controls(command)}\n",
             file=sys.stderr,
         )

@@ -80,6 +80,7 @@ async def test_second_turn_gets_the_output_of_an_unknown_runner():
 async def test_failure_far_before_the_end_of_the_output_is_named(line):
     fails = f"echo '{line}'; echo '  expected a number'; seq 9000; exit 1"
     check = f"python -c 'from mean import mean; assert mean([1])' || {{ {fails}; }}"
-    checked = await check_fix(plan_turns([BREAK], ["echo >>mean.py", QUOTE_TASK], check), PROJECT)
+    quote_start = QUOTE_TASK.replace(",$p", ",/output_of_the_check/p")
+    checked = await check_fix(plan_turns([BREAK], ["echo >>mean.py", quote_start], check), PROJECT)
     assert "expected a number" in checked.explanation
     assert why_wrong(checked) == "the check fails even with the fix, in `one`"

@@ -7,6 +7,7 @@ from hypothesis import given
 from msgspec.msgpack import encode
 
 from aggregator.cluster.replica import DECISION_BYTES
+from aggregator.issues.code.built import find_installed
 from aggregator.issues.code.files import (
     choose_line,
     choose_uncompiled,
@@ -293,3 +294,9 @@ def test_installed_frame_must_match_with_its_whole_package_path(file, paths, is_
     assert bool(find_installed_frames(record, paths.split())) is is_own
     if not is_own:
         assert find(file, dict.fromkeys(paths.split(), OTHER)) is None
+
+
+def test_stray_init_file_does_not_hide_an_installed_package():
+    for root in ("", "src/"):
+        paths = {f"{root}__init__.py", f"{root}shop/cart.py"}
+        assert find_installed("/env/site-packages/shop/cart.py", paths) == [f"{root}shop/cart.py"]

@@ -79,7 +79,7 @@ def small_disk(path: Path, size: int = SIZE) -> Generator[Small | None]:
 
 
 @contextmanager
-def disk_of(path: Path) -> Generator[Disk]:
+def disk_of(path: Path, size: int = SIZE) -> Generator[Disk]:
     """Return the small disk if there is one, otherwise the limit."""
-    with small_disk(path) as small:
+    with small_disk(path, size) as small:
         yield small or Limited(path)

@@ -143,7 +143,8 @@ def test_program_with_a_full_spool_keeps_records_in_memory_and_counts_dropped_on
     tmp_path: Path,
 ) -> None:
     count = 2_000
-    with disk_of(tmp_path / "spool") as disk:
+    # After the disk is freed, it must have room for all records that the program keeps in memory.
+    with disk_of(tmp_path / "spool", size=8 * 1024 * 1024) as disk:
         small = isinstance(disk, Small)
         if small:
             disk.fill(0)

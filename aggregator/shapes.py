@@ -6,12 +6,18 @@ Equal shapes need not be one error, as `HTTP 503` and `HTTP 404` show. So the no
 which means that they can change without changing the error. See docs/design.md#how-a-storm-stays-cheap.
 Two records are one error if their `Shape.key`, their `Freedom.mask` and their other fields are equal.
 
-Standard library only: the client imports this file.
+The library imports this file, so it uses only the standard library, and avoids the slow import of `typing`.
 """
 
+from __future__ import annotations
+
 import re
+from collections import namedtuple
 from collections.abc import Hashable, Sequence
-from typing import Any, NamedTuple
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # Raise it with each change of a rule here. Version 1 has no joined values, and a node confirms no other versions.
 VERSION = 2
@@ -44,7 +50,8 @@ _TELLING = re.compile(
 )
 
 
-class Shape(NamedTuple):
+class Shape(namedtuple("Shape", "key values kinds texts frames")):  # pyright: ignore[reportUntypedNamedTuple]
+    __slots__ = ()
     key: Hashable  # everything except the values
     values: list[str]  # words have their quotes
     kinds: str  # one character for each value
@@ -90,11 +97,12 @@ def read_shape(message: str, messages: Sequence[str] = (), stack_trace: str = ""
     return Shape((kinds, *texts, *frames), values, kinds, texts, frames)
 
 
-class Freedom(NamedTuple):
+class Freedom(namedtuple("Freedom", "free reserved", defaults=(frozenset[str](),))):  # pyright: ignore[reportUntypedNamedTuple]
     """The values of a record that can change while it stays the same error."""
 
+    __slots__ = ()
     free: tuple[int, ...]  # indexes of `Shape.values`
-    reserved: frozenset[str] = frozenset()  # the source code names these values, so they are never free
+    reserved: frozenset[str]  # the source code names these values, so they are never free
 
     def mask(self, values: Sequence[str]) -> tuple[str, ...]:
         """`values` with an empty text for each one that is free."""

@@ -1,10 +1,14 @@
 """The node's confirmations that messages of one shape are one error. The library and `follow` fold storms with them."""
 
-from collections.abc import Mapping
-from typing import Any
+from __future__ import annotations
 
 from aggregator.client.capture import Answer
 from aggregator.shapes import VERSION, Freedom, Shape, read_freedom
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from typing import Any
 
 VARIANTS = 16  # This many errors of one shape are folded, such as `HTTP 503` and `HTTP 404`.
 

@@ -1,4 +1,4 @@
-# A node in a container: see docs/packages.md. This file was never built on a real container engine.
+# A node in a container: see docs/reference/install.md. This file was never built on a real container engine.
 FROM python:3.13-slim AS build
 COPY . /src
 RUN sh /src/tools/venv.sh python3 /opt/error-aggregator

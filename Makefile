@@ -72,7 +72,7 @@ slow: ## run the slow tests, as the nightly job does: more seeds and kills, fixe
 simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)
 
-bench: $(STAMP) ## measure speed and memory beside their baselines (about 25 minutes; docs/performance.md)
+bench: $(STAMP) ## measure speed and memory beside their baselines (about 25 minutes; docs/internals/performance.md)
 	@sh tools/unpack_rsyslog.sh "$(VENV)/rsyslog"
 	@$(BIN)/python -m tests.benchmarks $(BENCH_ARGS)
 
@@ -168,10 +168,10 @@ venv: ## install the node into a virtual environment, without root: DIR (~/aggre
 	@sh tools/venv.sh '$(PYTHON)' '$(patsubst ~/%,$(HOME)/%,$(DIR))'
 	@echo "next: . $(DIR)/bin/activate"
 
-install: ## install the service on this machine: PREFIX (/usr/local), DESTDIR (docs/install.md)
+install: ## install the service on this machine: PREFIX (/usr/local), DESTDIR (docs/reference/install.md)
 	@PYTHON='$(PYTHON)' PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh tools/install.sh install
 
-package: ## build a .deb and a folder of wheels in DIST (dist): docs/packages.md
+package: ## build a .deb and a folder of wheels in DIST (dist): docs/reference/install.md
 	@PYTHON='$(if $(filter file,$(origin PYTHON)),,$(PYTHON))' DIST='$(DIST)' sh tools/package.sh
 
 show-install: $(STAMP) ## test the packages and `make install` on a clean Debian, with upgrades and restarts under load (root)

@@ -74,7 +74,7 @@ def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
     how = "the node: run `make venv`" if extra == "node" else f"it: run `pip install '.[{extra}]'`"
     return (
         f"aggregator: this command needs the extra [{extra}] ({error}). "
-        f"To install {how} in a clone of error-aggregator (docs/install.md)"
+        f"To install {how} in a clone of error-aggregator (docs/reference/install.md)"
     )
 
 

@@ -3,7 +3,7 @@
 A number may also be joined to a word, as in `/orders/17` and `job_17`.
 
 Equal shapes need not be one error, as `HTTP 503` and `HTTP 404` show. So the node finds out which values are free,
-which means that they can change without changing the error. See docs/design.md#how-a-storm-stays-cheap.
+which means that they can change without changing the error. See docs/internals/design.md#how-a-storm-stays-cheap.
 Two records are one error if their `Shape.key`, their `Freedom.mask` and their other fields are equal.
 
 The library imports this file, so it uses only the standard library, and avoids the slow import of `typing`.

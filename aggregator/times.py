@@ -1,4 +1,7 @@
-"""Durations and dates as people type them, for every entrance (`docs/cli.md`). A date without an offset is in UTC."""
+"""Durations and dates as people type them, for every entrance.
+
+A date without an offset is in UTC. See docs/reference/configuration.md#durations-and-dates.
+"""
 
 import re
 from collections.abc import Iterator, Mapping

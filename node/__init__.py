@@ -1,6 +1,6 @@
 """The daemon: sockets, SQLite, libp2p, HTTP and GitHub. Short tasks that ask `aggregator` what to do, and do it.
 
-Begin with `app`, then `roles/full`. `docs/architecture.md` has the map.
+Begin with `app`, then `roles/full`. `docs/internals/architecture.md` has the map.
 """
 
 from aggregator.upgrade.names import serve_old_paths

@@ -1,4 +1,4 @@
-"""`python -m tests.library > docs/library.md`: generates the reference of the library from its docstrings."""
+"""`python -m tests.library > docs/reference/library.md`: generates the reference of the library from its docstrings."""
 
 import inspect
 import textwrap
@@ -8,7 +8,7 @@ import aggregator
 HEAD = """\
 # The library
 
-[The guide](guide/python.md) shows how to set up the Python library. After `aggregator.install()`, a program reports
+[The guide](../guide/python.md) shows how to set up the Python library. After `aggregator.install()`, a program reports
 
 - every uncaught exception, including those in threads, asyncio tasks, and workers of `multiprocessing` or joblib
 - a failure that a framework such as Typer, Hydra or Streamlit prints itself, and a `CommandError` that ends a command
@@ -20,7 +20,7 @@ HEAD = """\
 For RQ, put the call beside the jobs, and in a notebook into the first cell. Any web server works. For tests, run
 `pytest -p aggregator.client.pytest_plugin`.
 
-`make compatibility` runs [58 situations that we chose](../tests/compatibility/results.md) with default settings. The
+`make compatibility` runs [58 situations that we chose](../../tests/compatibility/results.md) with default settings. The
 library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 36, and 3.1.0 in 29. Version 3 treats
 logged errors as log lines.
 
@@ -53,7 +53,7 @@ logged errors as log lines.
 The functions below never raise an exception, and only `flush` waits. Python's `help()` shows more about each.
 
 On Windows, `install()` prints one line, and the library does nothing.
-Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
+Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sdks.md).
 
 ## Several log calls about one failure
 
@@ -110,8 +110,8 @@ of errors.
 
 An error keeps up to 20 plain values from `extra=`, from the fields of structlog and loguru, and from the arguments of
 a Celery or RQ task. Plain values are numbers, UUIDs and short strings of one line, also within lists and
-dictionaries. [A search](occurrences.md) finds the ids among them. They appear on the web page and in `show`, and
-reach GitHub only with [`filing.variables`](sentry.md#what-leaves-the-fleet). `log_lines=0` sends none.
+dictionaries. [A search](search.md#occurrences) finds the ids among them. They appear on the web page and in `show`, and
+reach GitHub only with [`filing.variables`](sdks.md#what-leaves-the-fleet). `log_lines=0` sends none.
 
 ## The machine and the packages
 
@@ -133,8 +133,8 @@ read-only mounts, `/boot` and `/efi`, and sends no mount path.
 
 An error also carries up to 30 package versions: first for the packages in its stack trace and for a module that an
 `ImportError` or `AttributeError` names, and then for their direct requirements, without extras.
-`show` and the web page list all of these facts, and [an issue](issues.md#the-machine-and-the-packages) has some of
-them. They never change the name of an error.
+`show` and the web page list all of these facts, and [an issue](issue-lifecycle.md#the-machine-and-the-packages)
+has some of them. They never change the name of an error.
 
 - For a message with "No space left", "ENOSPC" or "disk is full", the reporting thread measures the disks at once.
   After ten such errors in five seconds, it measures only five times a second. If the program has deleted its file

@@ -24,7 +24,8 @@ def _has_sandbox() -> bool:
 
 
 needs_sandbox = pytest.mark.skipif(
-    not _has_sandbox(), reason="needs bubblewrap and user namespaces: see 'Sandbox' in docs/pulls.md"
+    not _has_sandbox(),
+    reason="needs bubblewrap and user namespaces: see 'Sandbox' in docs/reference/pull-requests.md",
 )
 needs_loop_mount = pytest.mark.skipif(
     os.geteuid() != 0 or not os.path.exists("/dev/loop-control") or not shutil.which("mkfs.ext4"),

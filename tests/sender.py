@@ -1,4 +1,4 @@
-"""A small blocking client of the ingest socket for tests, as `docs/ingest.md` describes it."""
+"""A small blocking client of the ingest socket for tests, as `docs/internals/protocols.md` describes it."""
 
 import secrets
 import socket

@@ -12,7 +12,7 @@ from ruamel.yaml import YAML
 from node.api.metrics import ENDED, METRICS, PREFIX, Families
 
 ROOT = Path(__file__).parents[1]
-PAGE = (ROOT / "docs" / "metrics.md").read_text()
+PAGE = (ROOT / "docs/reference/troubleshooting.md").read_text().split("# Labels\n")[1].split("\n#")[0]
 SUFFIX = {"counter": "_total", "gauge": ""}
 LABELS = {PREFIX + name + SUFFIX[kind.kind]: set(kind.labels) for name, kind in METRICS.items()}
 EVERYWHERE = {"instance", "job"}  # Prometheus itself adds these

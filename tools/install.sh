@@ -53,6 +53,13 @@ program() {
     ln -sf ../lib/error-aggregator/bin/aggregator "$dest$bin/aggregator"
 }
 
+manual() { # The manual keeps the layout of the repository, so that its links work.
+    rm -rf "$dest$docs" # An earlier release may have installed pages that no longer exist.
+    find docs README.md CHANGELOG.md CONTRIBUTING.md NOTICES.md SECURITY.md -type f |
+        while read -r each; do put "$each" "$docs/$each"; done
+    ln -s ../../error-aggregator "$dest$docs/configs"
+}
+
 shell_files() { # The Python in $1 generates the completion scripts and the man page.
     "$1" -B -m aggregator completion bash >"$work/bash"
     "$1" -B -m aggregator completion zsh >"$work/zsh"
@@ -105,9 +112,7 @@ files() {
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
     put systemd/tmpfiles.conf "$lib/tmpfiles.d/error-aggregator.conf"
-    # Both READMEs have one name here: the later one stays.
-    for each in docs/*.md docs/*.png docs/guide/* docs/reference/* docs/third-party/* README.md CHANGELOG.md NOTICES.md SECURITY.md; do put "$each" "$docs/${each#docs/}"; done
-    put docs/README.md "$docs/contents.md"
+    manual
     find configs -type f | while read -r each; do put "$each" "$share/${each#configs/}"; done
     if [ -e "$dest$config" ]; then
         echo "kept: $config"
@@ -127,7 +132,7 @@ restart() { # The previous program stays until the new one has started.
     echo "The node did not start. To see why: journalctl -u error-aggregator" >&2
     if [ -d "$home.old" ]; then
         touch "$home/did-not-start" "$home.old/was-running"
-        echo "The previous program is in $home.old. To go back to it, see $docs/install.md" >&2
+        echo "The previous program is in $home.old. To go back to it, see $docs/docs/reference/install.md" >&2
     fi
     return 1
 }
@@ -142,7 +147,7 @@ begin() {
         restart
         systemctl try-restart $WEB $KERNEL
     fi
-    echo "next: systemctl enable --now $SERVICES   ($docs/install.md)"
+    echo "next: systemctl enable --now $SERVICES   ($docs/docs/reference/install.md)"
 }
 
 uninstall() {

@@ -36,7 +36,7 @@ def _write_page(docs: str) -> Iterator[str]:
     yield ".SH COMMANDS"
     for command in commands:
         yield from _write_command(command)
-    yield from (".SH SEE ALSO", _escape(f"The manual begins at `{docs}/contents.md`."))
+    yield from (".SH SEE ALSO", _escape(f"The manual begins at `{docs}/docs/README.md`."))
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ the account's counts need more memory than the fleet has left, and more than a f
 
 The pages of a window hold twice that quota. An account gets no further place once it has as many places as remain free,
 so a storm takes about half of the places that other accounts have left. Errors without a place are counted in one
-overflow tally, which is shown but never gets an issue. See docs/design.md#how-accounts-share-a-node.
+overflow tally, which is shown but never gets an issue. See docs/internals/design.md#how-accounts-share-a-node.
 """
 
 from collections import Counter

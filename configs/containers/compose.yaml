@@ -1,4 +1,4 @@
-# A program in a container that reports errors to the node of its host: see docs/install.md#containers.
+# A program in a container that reports errors to the node of its host: see docs/reference/install.md#containers.
 # AGGREGATOR_GROUP=$(getent group error-aggregator | cut -d: -f3) HOSTNAME=$(hostname) docker compose up
 services:
   shop:

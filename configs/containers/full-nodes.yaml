@@ -1,4 +1,4 @@
-# Three full nodes under one DNS name: see docs/autoscaling.md#kubernetes. No cluster has run this file.
+# Three full nodes under one DNS name: see docs/reference/membership.md#kubernetes. No cluster has run this file.
 apiVersion: v1
 kind: Service
 metadata:

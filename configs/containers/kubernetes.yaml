@@ -1,4 +1,4 @@
-# A pod that reports errors to the node of its machine: see docs/install.md#containers.
+# A pod that reports errors to the node of its machine: see docs/reference/install.md#containers.
 # The Pod Security levels `baseline` and `restricted` forbid hostPath, so its namespace needs this label:
 #     kubectl label --overwrite namespace NAME pod-security.kubernetes.io/enforce=privileged
 # That lifts the limits for all pods there. light-sidecar.yaml needs neither the label nor a node on the machine.

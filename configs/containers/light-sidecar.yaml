@@ -1,4 +1,4 @@
-# A worker with a light node beside it: see docs/autoscaling.md#kubernetes. No cluster has run this file.
+# A worker with a light node beside it: see docs/reference/membership.md#kubernetes. No cluster has run this file.
 # It needs Kubernetes 1.29 or later. The same pod works in a Deployment, without `restartPolicy: Never`.
 apiVersion: batch/v1
 kind: Job

@@ -5,7 +5,8 @@ its first record is decoded completely and signed. The account's id comes from t
 
 Local variables differ in each repeat, so the key is made without them. Values in messages may differ, too. When a shape
 (a message without its values) has been signed a few times, probes find the free values, which do not affect the error.
-Then one `KnownError` takes all records that differ only in free values. See docs/design.md#how-a-storm-stays-cheap.
+Then one `KnownError` takes all records that differ only in free values.
+See docs/internals/design.md#how-a-storm-stays-cheap.
 """
 
 from collections.abc import Hashable, Sequence

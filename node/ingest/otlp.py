@@ -1,4 +1,4 @@
-"""The endpoint for OpenTelemetry (`docs/opentelemetry.md`). It shares its port, key and limits with Sentry's."""
+"""The endpoint for OpenTelemetry (`docs/reference/sdks.md`). It shares its port, key and limits with Sentry's."""
 
 from collections.abc import Iterator
 from contextlib import aclosing

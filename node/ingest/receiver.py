@@ -1,7 +1,7 @@
 """The loop that reads from all connections and datagrams, in one task.
 
 All accounts (Unix users) share the node, and a flood from one account must not delay the other accounts. See
-docs/design.md#how-accounts-share-a-node. In this code, `user` is the id of an account.
+docs/internals/design.md#how-accounts-share-a-node. In this code, `user` is the id of an account.
 
 A task per connection would cost more than processing a record, so one task waits for all sockets. The accounts with
 ready sockets take turns. After a slice of a few milliseconds, the node's other tasks run. An account that has recently

@@ -1,4 +1,4 @@
-"""The rules of a conversation with one client (`docs/ingest.md`), without I/O.
+"""The rules of a conversation with one client (`docs/internals/protocols.md`), without I/O.
 
 A bad record is refused with a reason, and the conversation goes on. It ends with anything that makes the rest
 unreadable.

@@ -1,4 +1,4 @@
-"""The HTTP endpoint for the SDKs of Sentry (`docs/sentry.md`).
+"""The HTTP endpoint for the SDKs of Sentry (`docs/reference/sdks.md`).
 
 An SDK forgets an event as soon as it has an answer, whatever that is. So a request waits while the node is busy, and is
 refused only if that takes too long. The answer comes when the event is counted on disk, except in a burst (`backlog`).

@@ -128,4 +128,4 @@ def _open(address: str) -> apprise.NotifyBase | None:
 
 
 def _explain(number: int, name: str) -> str:
-    return f"address {number} of {key_of(name)} names no known service, or is incomplete. See docs/notifications.md"
+    return f"address {number} of {key_of(name)} names no known service, or is incomplete. See docs/reference/alerts.md"

@@ -86,7 +86,10 @@ def remedy_of(role: str, path: Path) -> str:
     user = "--user " if path.is_relative_to(OF_A_USER) else ""
     unit = UNITS.get(role, "its socket unit")
     edit = f"systemctl {user}edit {unit}"
-    return f"set SocketMode= and SocketGroup= with `{edit}`, stop the node, and restart the sockets (docs/install.md)"
+    return (
+        f"set SocketMode= and SocketGroup= with `{edit}`, stop the node, "
+        "and restart the sockets (docs/reference/install.md)"
+    )
 
 
 class Manager:

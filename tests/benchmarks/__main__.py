@@ -1,4 +1,4 @@
-"""`make bench`: prints the table of docs/performance.md. Each figure is compared with a baseline from the same run."""
+"""`make bench`: prints the table of docs/internals/performance.md, with baselines from the same run."""
 
 import argparse
 import os
@@ -169,7 +169,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, choices=range(1, 10), default=3)
     given = parser.parse_args()
     machine = f"{os.cpu_count()} cores ({platform.machine()}), Python {platform.python_version()}"
-    print(f"{machine}, load {os.getloadavg()[0]:.1f}. The method is in docs/performance.md.\n")
+    print(f"{machine}, load {os.getloadavg()[0]:.1f}. The method is in docs/internals/performance.md.\n")
     show("measurement", "node", "compared with", "baseline", "ratio", "goal")
     print(COLUMNS.format(*"------").replace(" ", "-"))
     notes = [measure(given.rounds) for name, measure in PARTS.items() if given.only in (None, name)]

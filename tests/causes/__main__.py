@@ -10,7 +10,7 @@ All texts are model-labelled, and `NOTICES.md` credits their sources. The classi
 figures are too kind.
 
 `blind.jsonl` has texts of other projects, each with its source and licence. Do not learn from it or write rules for it.
-`docs/pulls.md` has the figures of its first use.
+`docs/reference/pull-requests.md` has the figures of its first use.
 
 The same texts always give the same model.
 """

@@ -14,8 +14,9 @@ GUIDE = [
 PAGES = [
     ROOT / "README.md",
     *GUIDE,
-    *sorted((ROOT / "docs").glob("*.md")),
+    ROOT / "docs/README.md",
     *sorted((ROOT / "docs/reference").glob("*.md")),
+    *sorted((ROOT / "docs/internals").glob("*.md")),
 ]
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 

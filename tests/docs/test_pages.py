@@ -39,14 +39,20 @@ def test_every_command_is_documented() -> None:
 
 def test_every_check_of_doctor_is_documented() -> None:
     assert (
-        set(re.findall(r"^\| `(\w+)` \|", section("troubleshooting.md", "Checks"), re.MULTILINE))
+        set(
+            re.findall(
+                r"^\| `(\w+)` \|", section("reference/troubleshooting.md", "Checks"), re.MULTILINE
+            )
+        )
         == checks()
     )
 
 
 def test_every_symptom_has_existing_checks_and_every_check_has_a_symptom() -> None:
     rows = re.findall(
-        r"^\| (?!what you see|---)(.*?) \| (.*?) \|(.*)\|$", text("troubleshooting.md"), re.MULTILINE
+        r"^\| (?!what you see|---)(.*?) \| (.*?) \|(.*)\|$",
+        section("reference/troubleshooting.md", "Symptoms"),
+        re.MULTILINE,
     )
     named = [set(re.findall(r"`(\w+)`", looked)) for _, _, looked in rows]
     assert len(rows) > 15
@@ -57,18 +63,18 @@ def test_every_symptom_has_existing_checks_and_every_check_has_a_symptom() -> No
 
 def test_every_reason_has_a_text_of_its_own_in_the_file_that_the_page_links() -> None:
     """An enum makes a name with the text of another one its alias."""
-    assert "](reference/reasons.md)" in text("reasons.md")
+    assert "](reasons.md)" in text("reference/troubleshooting.md")
     assert [reason.name for reason in Reason if reason.value] == list(Reason.__members__)
 
 
 def test_every_protocol_between_nodes_is_documented() -> None:
     code = "".join(path.read_text() for path in ROOT.glob("[an]*/cluster/**/*.py"))
     names = set(re.findall(r'"/error-aggregator/([\w-]+/\d+)"', code))
-    assert names == set(re.findall(r"`([\w-]+/\d+)`", section("protocol.md", "Connection")))
+    assert names == set(re.findall(r"`([\w-]+/\d+)`", section("internals/protocols.md", "Connection")))
 
 
 def test_every_label_of_refused_records_is_documented() -> None:
-    page = text("reasons.md").split("## Refused at the ingest socket")[1]
+    page = text("reference/troubleshooting.md").split("## Refused at the ingest socket")[1]
     words = {bad.counted for bad in BAD} - {SENT}
     assert [word for word in sorted(words) if f"`{word}`" not in page] == []
 
@@ -78,18 +84,22 @@ def test_every_reason_for_closing_a_connection_is_documented() -> None:
     ends = set(re.findall(r'(?:_send_away\(\w+, |on_failure\(|_end\()"(\w+)"', code))
     assert {"busy", "gap", "stopping", "storage"} <= ends
     assert [
-        end for end in sorted(ends) if f"`{end}`" not in text("ingest.md") + text("reasons.md")
+        end
+        for end in sorted(ends)
+        if f"`{end}`" not in text("internals/protocols.md") + text("reference/troubleshooting.md")
     ] == []
 
 
 def test_every_kind_of_event_is_documented() -> None:
-    assert re.findall(r"^\| `(\w+)` \|", section("notifications.md", "Events"), re.MULTILINE) == list(
+    assert re.findall(r"^\| `(\w+)` \|", section("reference/alerts.md", "Events"), re.MULTILINE) == list(
         KINDS
     )
 
 
 def test_library_page_matches_the_docstrings() -> None:
-    assert text("library.md") == page(), "run: python -m tests.library > docs/library.md"
+    assert text("reference/library.md") == page(), (
+        "run: python -m tests.library > docs/reference/library.md"
+    )
 
 
 def test_reference_matches_the_code():

@@ -25,7 +25,9 @@ def test_code_units_and_examples_name_existing_pages():
 
 def test_map_has_a_line_for_each_folder():
     mapped, parents = set(), []
-    for indent, name in re.findall(r"(?m)^( *)(\w+)/  ", (ROOT / "docs/architecture.md").read_text()):
+    for indent, name in re.findall(
+        r"(?m)^( *)(\w+)/  ", (ROOT / "docs/internals/architecture.md").read_text()
+    ):
         parents[len(indent) // 2 :] = [name]
         mapped.add(ROOT.joinpath(*parents))
     assert mapped == {
@@ -34,6 +36,6 @@ def test_map_has_a_line_for_each_folder():
 
 
 def test_map_and_recipes_name_existing_files():
-    for page in ("docs/architecture.md", "CONTRIBUTING.md"):
+    for page in ("docs/internals/architecture.md", "CONTRIBUTING.md"):
         for path in re.findall(r"`((?:aggregator|node|tests)/[\w./]+)`", (ROOT / page).read_text()):
             assert (ROOT / path).exists(), f"{page}: {path}"

@@ -1,4 +1,4 @@
-"""A node for the tests of the client, with a real Unix socket, one thread, and the session rules of docs/ingest.md.
+"""A node for the client's tests, with a Unix socket, one thread, and the session rules of docs/internals/protocols.md.
 
 `records` contains each counted record once. `Manners` makes the node misbehave.
 """

@@ -1,4 +1,4 @@
-// Reads the examples of docs/protocol.md, as JSON of hex, and prints what this peer makes of them, in the same form.
+// Reads the examples of docs/internals/protocols.md, as JSON of hex, and prints what this peer makes of them, in the same form.
 import { text } from 'node:stream/consumers'
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'

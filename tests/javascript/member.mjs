@@ -1,4 +1,4 @@
-// Who is a member: see "Membership" in docs/protocol.md. An invitation is [fleet, key, expires, uses, signature], a member
+// Who is a member: see "Membership" in docs/internals/protocols.md. An invitation is [fleet, key, expires, uses, signature], a member
 // [peer, invitation, admission, voucher, joined, signature].
 import { publicKeyFromRaw } from '@libp2p/crypto/keys'
 import { peerIdFromString } from '@libp2p/peer-id'

@@ -1,4 +1,4 @@
-// Pages and sums over them: see "Pages" in docs/protocol.md. A page is [key, sequence, body, signature],
+// Pages and sums over them: see "Pages" in docs/internals/protocols.md. A page is [key, sequence, body, signature],
 // its key [[peer, run], window, number].
 import { peerIdFromString } from '@libp2p/peer-id'
 import { pack, sha256, sumOf, unpack } from './wire.mjs'

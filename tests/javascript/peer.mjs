@@ -1,4 +1,4 @@
-// A peer of a fleet, written from docs/protocol.md. Its one argument is JSON: the private key, the fleet, an invitation
+// A peer of a fleet, written from docs/internals/protocols.md. Its one argument is JSON: the private key, the fleet, an invitation
 // with its private key, whom to dial. Commands come as lines of JSON; what the peer has is printed as one, whenever it changed.
 //
 //   {"tell": [tally, …], "number": 0, "sequence": 1}   write a page of the present window and gossip it

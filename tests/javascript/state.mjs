@@ -1,4 +1,4 @@
-// The shared state: see "Shared state" in docs/protocol.md. A fact is [standing, since, number] under [repository, root,
+// The shared state: see "Shared state" in docs/internals/protocols.md. A fact is [standing, since, number] under [repository, root,
 // generation], a decision [kind, subject, value, version, peer].
 import { array, float, hex, pack, sha256, sumOf } from './wire.mjs'
 

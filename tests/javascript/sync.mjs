@@ -1,4 +1,4 @@
-// Sync: see "Sync" in docs/protocol.md.
+// Sync: see "Sync" in docs/internals/protocols.md.
 import { FUTURE, replaces } from './page.mjs'
 import { hex, pack, unpack } from './wire.mjs'
 

@@ -1,4 +1,4 @@
-// Values and frames: see "Values" and "Connection" in docs/protocol.md.
+// Values and frames: see "Values" and "Connection" in docs/internals/protocols.md.
 import { createHash } from 'node:crypto'
 import { byteStream } from '@libp2p/utils'
 import { decode, encode } from '@msgpack/msgpack'

@@ -17,39 +17,39 @@ from tests.surface.record import list_requests
 # A new route needs a line here.
 PURPOSES = {
     "GET /v1/status": "The state of this node, with its problems and warnings.",
-    "GET /v1/errors": "The errors that match a [search](../search.md), one row for each signature.",
+    "GET /v1/errors": "The errors that match a [search](search.md), one row for each signature.",
     "GET /v1/search": "One page of a search. Merged errors share a row, and so does an outage.",
     "GET /v1/errors/{name}": "One error or occurrence, with its stack trace and history.",
-    "GET /v1/errors/{name}/occurrences": "The error's recent [occurrences](../occurrences.md) in the whole fleet.",
+    "GET /v1/errors/{name}/occurrences": "The error's recent [occurrences](search.md#occurrences) in the whole fleet.",
     "GET /v1/errors/{name}/preview": "The issue that would be created for the error.",
-    "GET /v1/releases": "The recent [releases](../releases.md) of each service.",
+    "GET /v1/releases": "The recent [releases](release-checks.md) of each service.",
     "GET /v1/releases/{name}": "Whether one release passes, with its new, returned, rising and known errors.",
     "GET /v1/stats": "Totals over all errors.",
     "GET /v1/decisions": "The decisions of operators that are in force, such as mutes and merges.",
     "POST /v1/decisions": f"Makes a decision. `action` is one of: {', '.join(ACTIONS)}.",
-    "GET /v1/patterns": "All [patterns](../patterns.md).",
+    "GET /v1/patterns": "All [patterns](grouping.md#patterns).",
     "POST /v1/patterns": "Adds a pattern, as `merge --like` does.",
     "POST /v1/patterns/match": "The pattern that would count an error, if there is one.",
-    "GET /v1/rules": "All [rules](../rules.md).",
+    "GET /v1/rules": "All [rules](alerts.md#rules).",
     "POST /v1/rules": "Adds a rule.",
     "POST /v1/rules/remove": "Removes a rule.",
-    "POST /v1/erase": "[Erases](../erase.md) the stored occurrences of errors in the whole fleet.",
-    "GET /v1/jobs": "The [scheduled jobs](../schedules.md).",
+    "POST /v1/erase": "[Erases](security.md#erase-stored-occurrences) stored occurrences in the whole fleet.",
+    "GET /v1/jobs": "The [scheduled jobs](jobs.md#scheduled-jobs).",
     "POST /v1/jobs/remove": "Stops watching a scheduled job.",
     "GET /v1/bundles": "The errors that are waiting for an issue.",
     "POST /v1/bundle": "Creates and updates issues now. With `fleet=1`, the other machines do so too.",
     "GET /v1/issues": "The issues of the fleet.",
-    "GET /v1/ci": "The health of the [workflows](../ci.md).",
-    "GET /v1/pulls": "The [pull requests](../pulls.md), and the fixes that are waiting.",
+    "GET /v1/ci": "The health of the [workflows](github-actions.md).",
+    "GET /v1/pulls": "The [pull requests](pull-requests.md), and the fixes that are waiting.",
     "GET /v1/fixes": "The report on merged fixes.",
     "GET /v1/causes": "The causes that merged fixes prove, by the title of the error.",
     "GET /v1/actions": "The latest entries of this node's audit log.",
     "POST /v1/panic": "Stops all writes of the fleet to GitHub, or allows them again.",
-    "GET /v1/notify": "The targets of [notifications](../notifications.md), and their last results.",
+    "GET /v1/notify": "The targets of [notifications](alerts.md), and their last results.",
     "POST /v1/notify": "Sends a test notification.",
     "POST /v1/notify/chat": "Sends a test notification to one chat. The field `name` in the body selects the chat.",
     "GET /v1/peers": "The full nodes. `brief=1` omits all but the most recent of the nodes that have left.",
-    "GET /v1/light": "Totals over the [light nodes](../autoscaling.md).",
+    "GET /v1/light": "Totals over the [light nodes](membership.md#machines-that-come-and-go).",
     "GET /v1/light/machines": "The light nodes. `brief=1` lists only the nodes with the most recent errors.",
     "GET /v1/faults": "The faulty machines of the fleet.",
     "GET /v1/machine": "The faults of this machine, as `machines check` prints them.",
@@ -61,7 +61,7 @@ PURPOSES = {
     "POST /v1/keys": "Replaces the network key.",
     "POST /v1/reload": "Reloads the settings and the GitHub token.",
     "POST /v1/doctor": "Runs the checks of `doctor`.",
-    "POST /v1/model": "Asks each model of the [coding agent](../agent.md) for one tool call, which may cost money.",
+    "POST /v1/model": "Asks each model of the [coding agent](agent.md) for one tool call, which may cost money.",
     "GET /metrics": "All [metrics](metrics.md), in the Prometheus format.",
 }
 
@@ -72,13 +72,13 @@ def write_metrics():
         for name, (kind, text, labels) in METRICS.items()
     ]
     yield "# All metrics"
-    yield f"Each name begins with `{PREFIX}`. [Metrics](../metrics.md) explains how to read them."
+    yield f"Each name begins with `{PREFIX}`. [Metrics](troubleshooting.md#metrics) explains how to read them."
     yield write_table(("metric", "type", "labels", "meaning"), rows)
 
 
 def write_reasons():
     yield "# All reasons"
-    yield "JSON, metrics and the log contain the name of [a reason](../reasons.md), and commands show its text."
+    yield "JSON, metrics and logs have the name of [a reason](troubleshooting.md#reasons), and commands show its text."
     yield write_table(("name", "text"), [(f"`{each.name}`", each.value) for each in Reason])
 
 
@@ -109,7 +109,7 @@ def write_routes():
     assert served == PURPOSES.keys(), served ^ PURPOSES.keys()
     functions = dict(list_requests())
     yield "# All routes"
-    yield "[Commands and HTTP](../cli.md#http) says how to call them, and lists the statuses of failures."
+    yield "[Commands and HTTP](configuration.md#http) says how to call them, and lists the statuses of failures."
     for route, purpose in PURPOSES.items():
         yield f"## `{route}`"
         yield purpose

@@ -22,7 +22,7 @@ def write_commands():
     yield "# All commands"
     yield (
         "This page lists every command with its options. `aggregator help COMMAND` prints the same texts. "
-        "A `TIME` or `DATE` can have [several forms](../cli.md#durations-and-dates)."
+        "A `TIME` or `DATE` can have [several forms](configuration.md#durations-and-dates)."
     )
     yield write_links(root)
     yield "## Common options"

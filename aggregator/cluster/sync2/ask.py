@@ -1,4 +1,4 @@
-"""Fetches what one neighbour has and this node lacks. See docs/design.md#how-neighbours-sync.
+"""Fetches what one neighbour has and this node lacks. See docs/internals/design.md#how-neighbours-sync.
 
 A round reads the neighbour's log of changes, starting at a cursor. A **repair** finds the differences that the log does
 not show. It runs after a start, after a gap in the log, and occasionally while the totals differ. It requests the

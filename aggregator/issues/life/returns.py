@@ -1,4 +1,6 @@
-"""Decides whether an error is open, resolved or has returned. See docs/design.md#when-an-error-counts-as-returned.
+"""Decides whether an error is open, resolved or has returned.
+
+See docs/internals/design.md#when-an-error-counts-as-returned.
 
 Every node computes the answer from its current counts, in the same way as the filer. An old release is a release that
 had already failed before the closing. The grace period is `filing.closing_grace`.

@@ -30,7 +30,7 @@ NAMED_FILES = ("ci.patterns", "github.app_key_file")
 LOST_IN_FLEET = (
     "Another full node brings back what happened after the backup. Without one, later counts, bans, erasures, "
     "mutes and rules are lost. Make those decisions again. If the network key was replaced since, and this machine "
-    "has lost it, the others cannot connect: see docs/backup.md."
+    "has lost it, the others cannot connect: see docs/reference/backup.md."
 )
 LOST_ALONE = (
     "Counts, erasures, mutes and rules from after the backup are lost. Make those decisions again."

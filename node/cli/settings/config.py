@@ -51,7 +51,7 @@ OTHER_KEY = (
     "To replace that one, run `aggregator config unset sentry.key_hash`, and then this command again"
 )
 PORT_NOT_KEPT = (
-    "other accounts can take the port while the node restarts: see 'Access' in docs/sentry.md"
+    "other accounts can take the port while the node restarts: see 'Access' in docs/reference/sdks.md"
 )
 NOT_STORED = (
     "the token from --github-token was not stored, and the node does not have it. Give it to the node in one of these "
@@ -69,7 +69,7 @@ OWN_ACCOUNT = """\
 With your own token, you are the author of all issues, so GitHub does not notify
 you of them. If you also allow pull requests, ask for changes to them with /fix,
 because GitHub does not let an author request changes. A GitHub App avoids both
-limits: see docs/github.md."""
+limits: see docs/reference/github.md."""
 _PAUSED = (
     "This machine no longer writes to GitHub, but still counts errors. To undo this: aggregator resume"
 )

@@ -1,4 +1,4 @@
-"""A real SDK reports over TLS through a real nginx, which has the settings of docs/sentry.md."""
+"""A real SDK reports over TLS through a real nginx, which has the settings of docs/reference/sdks.md."""
 
 import os
 import re
@@ -21,7 +21,7 @@ sentry_sdk.capture_exception(KeyError("flour"))
 
 
 def write_config(folder: Path, outer: int, inner: int) -> Path:
-    (server,) = re.findall(r"(?s)```nginx\n(.*?)```", (ROOT / "docs/sentry.md").read_text())
+    (server,) = re.findall(r"(?s)```nginx\n(.*?)```", (ROOT / "docs/reference/sdks.md").read_text())
     server = server.replace("listen 443", f"listen {HOST}:{outer}").replace("/etc/ssl", str(folder))
     server = server.replace("127.0.0.1:9466", f"{HOST}:{inner}")
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")

@@ -1,4 +1,4 @@
-"""A peer in another language, written from docs/protocol.md, joins real nodes. Counts are exact on all sides."""
+"""A JavaScript peer, written from docs/internals/protocols.md, joins real nodes. Counts are exact on all sides."""
 
 from collections.abc import Callable
 from contextlib import AsyncExitStack

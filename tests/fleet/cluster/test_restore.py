@@ -196,7 +196,7 @@ def test_old_backup_does_not_bring_back_a_replaced_network_key(new, file, loses_
     if loses_disk:
         shutil.rmtree(first.state)
     first.run("restore", file, "--yes")
-    if loses_disk:  # the steps of docs/backup.md
+    if loses_disk:  # the steps of docs/reference/backup.md
         shutil.copy(first.state / "fleet.key", second.state)
         first.join(second.invite())
     first.start()
@@ -219,7 +219,7 @@ def test_worker_with_a_network_key_that_the_only_full_node_has_lost_joins_again(
     worker.report_now([error(1)])
     worker.kill()
 
-    moved = restore(new("moved"), file)  # the steps of docs/backup.md
+    moved = restore(new("moved"), file)  # the steps of docs/reference/backup.md
     moved.run("rotate-key", "--now")
     wait_for(lambda: moved.lines("new network key in use"))
     (worker.state / fleet_file.NAME).unlink()

@@ -16,7 +16,7 @@ from tests.fleet.pods import EXAMPLES, HOSTS, Cluster, Pod, read_manifests
 from tests.needs import needs_root, needs_sandbox
 
 WORKER = "import aggregator; aggregator.install('crawler'); raise LookupError('no page today')"
-MANUAL = (ROOT / "docs" / "autoscaling.md").read_text()
+MANUAL = (ROOT / "docs/reference/membership.md").read_text()
 RENEWAL = re.search(r"```bash\n(store_invitation.*?)```", MANUAL, re.DOTALL)[1]
 # Its invitation is the command that would have made it.
 KUBECTL = """kubectl() {

@@ -1,7 +1,7 @@
 """Deploy histories, each with the right verdict on its last release.
 
 Every history is judged twice: against the release that really ran, and against the default baseline. Where the default
-gets a history wrong, `by_default` records its verdict. docs/releases.md lists these limits.
+gets a history wrong, `by_default` records its verdict. docs/reference/release-checks.md lists these limits.
 """
 
 from typing import NamedTuple

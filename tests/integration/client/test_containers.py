@@ -1,4 +1,4 @@
-"""Programs in containers report as `docs/install.md` says. bubblewrap stands for the container engine."""
+"""Programs in containers report as `docs/reference/install.md` says. bubblewrap stands for the container engine."""
 
 import errno
 import os

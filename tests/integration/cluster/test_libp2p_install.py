@@ -21,7 +21,7 @@ def test_extras_and_manual_name_the_version_that_the_node_requires():
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
     assert f"{PIN}; python_version < '3.14'" in extras["node"]
     assert extras["libp2p"] == [PIN]
-    assert f"--no-deps {PIN}\n" in (ROOT / "docs/install.md").read_text()
+    assert f"--no-deps {PIN}\n" in (ROOT / "docs/reference/install.md").read_text()
 
 
 def test_another_version_is_refused(monkeypatch):

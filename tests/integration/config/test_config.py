@@ -228,8 +228,8 @@ def test_the_sample_that_the_manual_links_has_every_setting_with_its_default(tmp
     assert {key for key, source in loaded.sources.items() if source == "default"} == {
         key for key, setting in SETTINGS.items() if setting.for_tests
     }
-    page = (ROOT / "docs" / "configuration.md").read_text()
-    assert f"](../{path.relative_to(ROOT)})" in page
+    page = (ROOT / "docs/reference/configuration.md").read_text()
+    assert f"](../../{path.relative_to(ROOT)})" in page
 
 
 def test_setting_a_value_keeps_comments_mode_and_links(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The ingest socket as `docs/ingest.md` describes it: exact counts with a session, and clear reasons for refusals."""
+"""The ingest socket of docs/internals/protocols.md: exact counts with a session, and clear reasons for refusals."""
 
 import contextlib
 import dataclasses

@@ -1,4 +1,4 @@
-"""Every cell of the table in docs/regrouping.md."""
+"""Every cell of the table in docs/reference/grouping.md."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The code produces the examples of docs/protocol.md."""
+"""The code produces the examples of docs/internals/protocols.md."""
 
 import re
 from pathlib import Path

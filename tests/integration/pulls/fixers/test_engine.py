@@ -22,7 +22,9 @@ from tests.unit.pulls.fixers.test_engine_fix import RECORD
 pytestmark = needs_sandbox
 
 DOCUMENTED = next(
-    tomllib.loads(text)["pulls"] for text in blocks("toml", ROOT / "docs/agent.md") if "engine" in text
+    tomllib.loads(text)["pulls"]
+    for text in blocks("toml", ROOT / "docs/reference/agent.md")
+    if "engine" in text
 )
 KEY = "the-key-of-the-operator"
 PROJECT = {

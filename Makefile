@@ -134,7 +134,7 @@ types: $(STAMP)
 surface: $(STAMP) ## add new commands, settings, fields and metrics to their record
 	@$(BIN)/python -m tests.surface.record
 
-reference: $(STAMP) ## renew the lists of commands, settings, metrics, routes and reasons in docs/reference
+reference: $(STAMP) ## renew the lists of commands, settings, functions, metrics, routes and reasons in docs/reference
 	@$(BIN)/python -m tests.reference
 
 format: $(STAMP) ## format the code

@@ -9,7 +9,6 @@ from node.cli.app import make_parser
 from tests.docs.commands import PAGES, ROOT
 from tests.hostile import BAD, SENT
 from tests.integration.run_cli import verbs
-from tests.library import page
 from tests.reference import write_pages
 
 DOCS = ROOT / "docs"
@@ -93,12 +92,6 @@ def test_every_reason_for_closing_a_connection_is_documented() -> None:
 def test_every_kind_of_event_is_documented() -> None:
     assert re.findall(r"^\| `(\w+)` \|", section("reference/alerts.md", "Events"), re.MULTILINE) == list(
         KINDS
-    )
-
-
-def test_library_page_matches_the_docstrings() -> None:
-    assert text("reference/library.md") == page(), (
-        "run: python -m tests.library > docs/reference/library.md"
     )
 
 

@@ -9,6 +9,10 @@ its local variables. The log is made when it is first needed, and is freed with 
 
 Only work that runs on another stack needs a hook: tasks, another thread's event loop, thread pools and new threads.
 For any other job, the program opens a `Scope`.
+
+Known gaps: the log does not follow work into another thread's uvloop, and under uvloop a failed task that nobody awaits
+lacks the lines of its request. A streamed WSGI response shares its request's log only under gunicorn, waitress and the
+development servers. Elsewhere, a stream of Flask has its own log, and a stream of Django writes to the process's log.
 """
 
 from __future__ import annotations

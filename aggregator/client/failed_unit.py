@@ -1,4 +1,7 @@
-"""Makes the record of a systemd unit that failed, from its result and the end of its journal."""
+"""Makes the record of a systemd unit that failed, from its result and the end of its journal.
+
+The failure of a very short `ExecStartPre=` command may lack its reason.
+"""
 
 import os
 import re

@@ -1,6 +1,9 @@
 """Decides whether Slurm has ended a command of `exec`, and why.
 
 `exec` sees Slurm's lines only if it runs `srun`. Within a job or a step, it has only the signal and the clock.
+
+`SLURM_JOB_END_TIME` does not change when an operator extends the limit, so a later cancellation can look like a
+time limit.
 """
 
 import os

@@ -1,4 +1,8 @@
-"""Finds the last words of a program by grammar and position. `ranking` compares them with the forms of tools."""
+"""Finds the last words of a program by grammar and position. `ranking` compares them with the forms of tools.
+
+A line without a verb whose first word ends in -ing, such as `billing api: 503`, is mistaken for progress. A timestamp
+prefix in seconds or milliseconds, as from `ts`, can change the reason.
+"""
 
 import re
 from collections.abc import Iterator, Sequence

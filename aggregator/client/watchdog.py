@@ -3,6 +3,9 @@
 The thread counts its own ticks instead of reading a clock, so time stands still while the process is suspended.
 When a block passes its limit, the thread takes several looks at its stack. The frames that outlast all looks are the
 place of the hang, so a busy loop has one name, whichever of its helpers happens to run.
+
+A loop whose single steps take longer than all looks may get one name for each step. A native function such as
+`time.sleep` has no frame, so two native calls in one function give the same name.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ def _has_sandbox() -> bool:
 
 needs_sandbox = pytest.mark.skipif(
     not _has_sandbox(),
-    reason="needs bubblewrap and user namespaces: see 'Sandbox' in docs/reference/pull-requests.md",
+    reason="needs bubblewrap and user namespaces: see docs/reference/pull-requests.md#sandbox",
 )
 needs_loop_mount = pytest.mark.skipif(
     os.geteuid() != 0 or not os.path.exists("/dev/loop-control") or not shutil.which("mkfs.ext4"),

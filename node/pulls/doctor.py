@@ -99,7 +99,7 @@ async def check_sandbox(repositories: Collection[str], network: bool) -> list[Fi
     if not repositories:
         return []
     if reason := await why_no_sandbox(network):
-        remedy = "see 'Sandbox' in docs/reference/pull-requests.md. Until then this machine cannot open pull requests"
+        remedy = "see docs/reference/pull-requests.md#sandbox. Until then this machine cannot open pull requests"
         return [problem("sandbox", reason, remedy)]
     return [ok("sandbox", "fixes can be checked")]
 

@@ -28,7 +28,7 @@ SOCKET = Path(SYSTEM_SOCKET).with_name("sandbox.sock")
 UNIT = "error-aggregator-sandbox"
 REMEDY = (
     f"if the node runs as a system service, run `systemctl enable --now {UNIT}.socket`; "
-    "otherwise see 'Sandbox' in docs/reference/pull-requests.md"
+    "otherwise see docs/reference/pull-requests.md#sandbox"
 )
 # Ubuntu from 24.04 on lets only programs with an AppArmor profile use user namespaces.
 APPARMOR_SIGNS = ("setting up uid map: Permission denied", "Failed RTM_NEWADDR: Operation not permitted")

@@ -4,6 +4,19 @@ import re
 
 from tests.docs.commands import PAGES, ROOT
 
+CITATION = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+CITING = (
+    "aggregator/**/*.py",
+    "node/**/*.py",
+    "node/**/*.html",
+    "systemd/**/*.*",
+    "configs/**/*.*ml",
+    "tools/*.*",
+    "*.md",
+    "Dockerfile",
+    "Makefile",
+)
+
 
 def anchors(page):
     headings = re.findall(r"^#+ (.*)", page.read_text(), re.MULTILINE)
@@ -16,11 +29,19 @@ def test_links_name_existing_headings():
             assert anchor in anchors(page.parent / (name or page.name)), f"{page.name}: {name}#{anchor}"
 
 
-def test_code_units_and_examples_name_existing_pages():
-    for pattern in ("aggregator/**/*.py", "node/**/*.py", "systemd/**/*.*", "configs/**/*.*ml"):
-        for path in ROOT.glob(pattern):
-            for name in re.findall(r"\b(?:docs|doc/error-aggregator)/([\w-]+\.md)", path.read_text()):
-                assert (ROOT / "docs" / name).exists(), f"{path}: {name}"
+def test_code_units_and_examples_name_existing_pages_and_headings():
+    for path in (path for pattern in CITING for path in ROOT.glob(pattern)):
+        for name, anchor in CITATION.findall(path.read_text()):
+            assert (ROOT / name).exists(), f"{path}: {name}"
+            assert not anchor or anchor in anchors(ROOT / name), f"{path}: {name}#{anchor}"
+
+
+def test_every_page_is_in_a_folder_and_in_the_index_and_has_its_own_name():
+    index = ROOT / "docs/README.md"
+    listed = re.findall(r"\]\(((?:guide|reference|internals)/[\w-]+\.md)\)", index.read_text())
+    pages = set(index.parent.rglob("*.md")) - {index}
+    assert {index.parent / name for name in listed} == pages
+    assert len({page.name for page in pages}) == len(pages)
 
 
 def test_map_has_a_line_for_each_folder():

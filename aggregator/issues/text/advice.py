@@ -14,7 +14,7 @@ KEEP_NAMES = (
     "Let your bundler keep the names of functions."
 )
 DEDUPE = "The SDK drops equal errors in a row. For exact counts, turn off its `Dedupe` integration."
-MANUAL = "See JavaScript in docs/reference/sdks.md of error-aggregator."
+MANUAL = "See docs/reference/sdks.md#javascript in error-aggregator."
 
 
 def advise(record: ErrorRecord) -> str:

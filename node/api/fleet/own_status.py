@@ -94,8 +94,8 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
         found.append(Finding("program", service, "problem", text, remedy))
     for service, count in sorted(refused.items()):
         text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
-        remedy = "correct what the program sends (docs/internals/protocols.md), or update its library"
+        remedy = "correct what the program sends (docs/internals/protocols.md#a-record), or update its library"
         if answers[service].startswith("key "):
-            remedy = "give the program this machine's key, or copy that setting (docs/reference/sdks.md, Access)"
+            remedy = "give the program this machine's key, or copy that setting (docs/reference/sdks.md#access)"
         found.append(Finding("program", service, "problem", text, remedy))
     return found

@@ -59,7 +59,7 @@ ONLY_RECENT = f"Lists and searches cover the last {HISTORY_DAYS} days."
 COUNTING = "Merged errors count as one, and so does an outage."
 NAMED = 3  # machines in one text; further ones are counted
 SHARES = 6  # names in one line
-AT_LEAST = "≥ means at least: the SDK drops repeats. See Dedupe in docs/reference/sdks.md."
+AT_LEAST = "≥ means at least: the SDK drops repeats. See docs/reference/sdks.md#javascript"
 INEXACT = "≤ means at most: the error matches, but some of its occurrences may not."
 ONLY_SAMPLES = (
     "A frequent error keeps only some occurrences, for seven days, so an id or a tag may be missing from them. "

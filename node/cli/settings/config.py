@@ -51,7 +51,7 @@ OTHER_KEY = (
     "To replace that one, run `aggregator config unset sentry.key_hash`, and then this command again"
 )
 PORT_NOT_KEPT = (
-    "other accounts can take the port while the node restarts: see 'Access' in docs/reference/sdks.md"
+    "other accounts can take the port while the node restarts: see docs/reference/sdks.md#access"
 )
 NOT_STORED = (
     "the token from --github-token was not stored, and the node does not have it. Give it to the node in one of these "

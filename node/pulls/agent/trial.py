@@ -36,7 +36,7 @@ async def try_models(config: Pulls, environment: Mapping[str, str]) -> list[Find
         found, _, remedy = str(error).partition(": ")
         return [problem("model", found, remedy)]
     except SandboxError as error:
-        return [problem("sandbox", str(error), "see 'Sandbox' in docs/reference/pull-requests.md")]
+        return [problem("sandbox", str(error), "see docs/reference/pull-requests.md#sandbox")]
 
 
 async def _run_trial(config: Pulls, environment: Mapping[str, str]) -> str:

@@ -1,4 +1,4 @@
-"""Every cell of the table in docs/reference/grouping.md."""
+"""Decisions follow their errors, as docs/reference/grouping.md#when-errors-regroup describes."""
 
 import pytest
 

@@ -6,6 +6,9 @@ finds names with a separator. Functions decide whether the name is secret and th
 
 In doubt the value is hidden. But a plain word stays after an everyday word such as `key`, and after a failure such as
 `NoSuchKey`.
+
+These rules miss a secret in a YAML block, on the log line after its name, behind an HTML-encoded name such as
+`&quot;password&quot;`, or in a value that looks like code, such as `password=Some(secret)`.
 """
 
 from __future__ import annotations

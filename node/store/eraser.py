@@ -2,6 +2,9 @@
 
 A mark is committed with each order, and removed when the files are clean. So the work goes on after a crash or a full
 disk.
+
+Cleaning rewrites the whole database. For 100,000 samples (480 MB), that took 4.8 seconds of CPU time, and 16 seconds on
+two overloaded cores. During a storm, Sentry SDKs and senders of datagrams may drop errors in that time.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

@@ -5,6 +5,10 @@ one. So it has a limit on its size, and a Bloom filter stands for the errors tha
 
 A group sets eight bits of the filter: its BLAKE2b-256 hash as eight big-endian numbers, each modulo the number of
 bits. Bit 0 is the lowest of the first byte.
+
+A light node names its own services, so a stolen light node can request the patterns of any service whose name the thief
+guesses. A pattern reveals a masked message, a type and a title, but no values. The filter also lets the thief test
+whether a known error is muted, declined or split off.
 """
 
 from collections.abc import Collection, Iterable

@@ -1,4 +1,7 @@
-"""The orders to erase that a light node gets in its calls."""
+"""The orders to erase that a light node gets in its calls.
+
+These orders let the thief of a light node learn when an error or service was erased, if the thief knows its name.
+"""
 
 from aggregator.state.erasures import ErasureOffer
 from node.store.eraser import Eraser

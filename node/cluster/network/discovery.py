@@ -2,6 +2,9 @@
 
 Each node asks a new neighbour where it listens and whom it knows, and asks again every half minute. On the local
 network, nodes also find each other by multicast, which is off by default.
+
+Discovery has two known gaps. A flood can hide multicast announcements. The holder of an old invitation has the network
+key, and can learn or hide addresses until that key is replaced.
 """
 
 import errno

@@ -6,4 +6,7 @@
 - `descriptors`: a passed file descriptor cannot block the node
 
 They rely on the time slices of `node.clock`. The port for SDKs has its own turns, in `node.http_server`.
+
+A fixed rate limit would be simpler, but it would waste an idle node, and ignore that some records cost far more than
+others.
 """

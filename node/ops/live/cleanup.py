@@ -1,6 +1,8 @@
 """The last steps of a check: remove its refs and close its issue. GitHub closes a draft when its branch goes.
 
 These writes are safe to repeat. An earlier write whose answer was lost may take effect late, so they wait for it.
+
+A ref stays in the repository if GitHub carries out an unanswered request more than 30 seconds late.
 """
 
 from collections.abc import Awaitable, Callable

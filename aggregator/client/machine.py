@@ -5,6 +5,9 @@ its figures serve for five seconds. An error about missing disk space is the exc
 since the last measurement, and the program may delete its file at once. So the reporting thread measures the disks.
 
 Nothing here takes a lock, so a fork or a signal handler may interrupt any of it.
+
+If the program deletes its file before it reports the error, as a `with TemporaryFile()` block does, the disk is no
+longer full when it is measured.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The time zone in which this machine reads a cron schedule. The fleet needs its name, because offsets change."""
+"""The time zone in which this machine reads a cron schedule. The fleet needs its name, because offsets change.
+
+If the zone has no name and only its offset is sent, the expected time of one run may be wrong when the clocks change.
+"""
 
 import os
 import re

@@ -9,6 +9,8 @@ service accuses no machine. These similar messages are left out on purpose:
 | `Driver/library version mismatch` | one bad image, on healthy hosts |
 | `I/O error` on a loop, network or optical device | a file, a server or a medium |
 | `Input/output error`, `Read-only file system` | a closed terminal, or the setting of a container |
+
+A wording about a GPU is not recognised in the output of an uncaught C++ exception.
 """
 
 import re

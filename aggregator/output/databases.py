@@ -1,4 +1,7 @@
-"""Recognises log lines that show a database statement, and the failures among the warnings of Redis."""
+"""Recognises log lines that show a database statement, and the failures among the warnings of Redis.
+
+A failed background save of Redis produces two errors.
+"""
 
 import re
 

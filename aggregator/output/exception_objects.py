@@ -1,6 +1,8 @@
 """Writes an exception that a JSON line has as an object in the form that its language prints.
 
 The readers of stack traces then give both the same name. Only types, messages and places are taken, never variables.
+
+The names can still differ if the logger omits source lines or causes.
 """
 
 from typing import Any, cast

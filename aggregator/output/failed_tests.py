@@ -1,4 +1,7 @@
-"""Lists each failed test of an output with its own report, in bounded memory."""
+"""Lists each failed test of an output with its own report, in bounded memory.
+
+If a CI step has several test runners, only one runner's tests are listed.
+"""
 
 import re
 from collections import defaultdict

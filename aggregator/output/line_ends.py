@@ -3,6 +3,8 @@
 A progress bar prints a CR to overwrite itself. But serial consoles and some editors end each line with one, and a
 bar may overwrite an error. So a CR overwrites, unless that would lose a message. Then each CR ends a line, from the
 last line feed to the next one.
+
+Text without a level or stack trace may be mistaken for a progress bar if a lone CR follows it, even with `--match`.
 """
 
 import re

@@ -1,6 +1,9 @@
 """Reads the tracebacks of Python, with causes, contexts and groups of exceptions.
 
 `aggregator exec` writes a function as `shop.cart:Cart.total` where it can, because Python prints only `total`.
+
+A log does not mark the end of a message, so an exception whose message has several lines may get another signature than
+the library gives it.
 """
 
 import re

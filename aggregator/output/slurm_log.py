@@ -2,6 +2,9 @@
 
 The table of `supervisors` cannot do this, because the order matters: `task 3: Killed` is a failure before the line
 `CANCELLED`, but only a consequence after it.
+
+If a program complains about a killed process more than a second before Slurm gives the reason, the complaint may count
+as another error.
 """
 
 from collections import deque

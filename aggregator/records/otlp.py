@@ -1,4 +1,8 @@
-"""OpenTelemetry's exceptions and error logs become records. All maps have the form of OTLP's JSON."""
+"""OpenTelemetry's exceptions and error logs become records. All maps have the form of OTLP's JSON.
+
+OTLP carries a stack trace only as text. An exception may therefore get another signature than our library gives it if
+its stack trace is partial, or has a method or a `raise` of several lines.
+"""
 
 import re
 from collections.abc import Iterator

@@ -6,6 +6,9 @@ and long texts and lists are cut. Only an event without any message or exception
 `sentry-sdk` and our own library must give an exception the same signature. So this file undoes some changes of that
 SDK: it takes all files below the working directory for the program's own, makes `<frozen runpy>` a path, and names a
 method without its class.
+
+The signatures still differ for plain log messages, lambdas, methods whose class the SDK cannot show, and exceptions
+that have notes or their own `message` or `detail`.
 """
 
 import re

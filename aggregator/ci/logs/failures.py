@@ -2,6 +2,7 @@
 
 GitHub calls a job that exceeded its time limit *cancelled*, like one that a person or a newer run stopped. Only an
 annotation tells them apart. Some tokens cannot read annotations; then the job's duration is compared with its limit.
+That comparison needs a literal number in `timeout-minutes`, and does not work for the jobs of reusable workflows.
 """
 
 import re

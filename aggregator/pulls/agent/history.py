@@ -1,6 +1,9 @@
 """Adds the history of the failing files to the agent's task: the commits that the issue names, and our earlier fixes.
 
 The history is optional. If a request fails, the task only lacks that diff.
+
+`pulls try` and fixes in GitHub Actions know only what GitHub shows, so they cannot say whether an earlier fix has
+worked. `pulls try --checkout` knows no earlier fixes.
 """
 
 import json

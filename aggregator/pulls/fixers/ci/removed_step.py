@@ -1,4 +1,7 @@
-"""A job lacks a tool or a package, and once had a step that installed it: restore that step as it was written."""
+"""A job lacks a tool or a package, and once had a step that installed it: restore that step as it was written.
+
+The history of a workflow ends where its file was renamed, so a step that was removed before then is not found.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Mapping

@@ -2,6 +2,10 @@
 
 A deploy script can name the baseline. Otherwise the fleet must guess, because it sees errors rather than deploys. The
 previous release is a poor guess if it ran only in staging or was rolled back, because its bugs would count as known.
+
+The guess can be wrong. A rollback goes unnoticed if no older release has an error afterwards, and a beta is skipped
+even if production has run it. Commits are ordered by their first error. So even with a named baseline, the bugs of a
+stopped commit count as known if the running commit has never had an error, or had its first error later.
 """
 
 from collections.abc import Sequence

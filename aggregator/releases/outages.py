@@ -6,6 +6,10 @@ excuse only if code that is not under suspicion has the same cause, at the same 
 
 The fleet records no outage for errors that have open issues or belong to another outage. A mistyped host name often
 hits just those errors, because their names mask the host. So this module also looks for outages in the counts.
+
+An outage can be excused wrongly, because one occurrence in an older release or another service is enough. A tally also
+keeps only its latest cause. So if the baseline and the canary have the same error on one machine in one window, both
+releases count as having the later cause.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -2,6 +2,9 @@
 
 `issues/life/returns.py` says whether the error is back. This module names the release that is to blame. That is never
 a release that had the error before the fix, or one with a lower version, so a rollback passes.
+
+The fleet does not know when a release was built. So a release that was built before the fix can be blamed if it has its
+first error after the issue was closed.
 """
 
 from collections.abc import Collection, Iterator, Sequence

@@ -6,6 +6,9 @@ map they stay in a bundle for Node.js, because nothing else tells its places apa
 
 Browsers apply no source maps, so the signature leaves out all short names in a bundle for them. The message, the
 remaining names and the number of frames tell its errors apart.
+
+Only its form shows that a name is minified. So with a source map, the signature also leaves out a function that a
+person named `f`, and a minified name that is a word, such as `on`, still splits an error.
 """
 
 import re

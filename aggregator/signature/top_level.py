@@ -2,6 +2,9 @@
 
 A stack has the top level of the file only until the first `await` or timer. So the first job of a loop has these
 frames, and the later jobs do not.
+
+The first job still becomes a separate error if another function lies between the top level and the loop, if a timer
+calls the later jobs directly, or if the top level of an ES module is not recognised. `aggregator merge` joins the two.
 """
 
 import re

@@ -1,6 +1,8 @@
 """An error moves to another repository when the setting or route of its services changes.
 
 Its issue stays behind. Until it has a new one, that issue says whether it is declined or resolved (see `returns`).
+
+The fleet may not notice later changes to the former issue, so undoing a decline takes `aggregator refile`.
 """
 
 from collections.abc import Iterable

@@ -10,6 +10,10 @@ The hidden status of the first line holds the stage, so the list of issues shows
 were changed in the last hour. Any other update of that line removes the stage, and the steps then start again.
 
 Every release treats a closing with the label `stale` as automatic, and reopens the issue at the next occurrence.
+
+The filer looks for a person's comment, assignment, label or milestone only when it announces or closes. So if a person
+acts after the announcement, the announcement stays until its date, although the issue stays open. Once the filer has
+kept an issue open, removing the label or milestone does not close the issue.
 """
 
 from collections.abc import Mapping, Sequence

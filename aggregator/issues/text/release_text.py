@@ -1,4 +1,7 @@
-"""Shows the name of a release. A commit gets seven digits and a link."""
+"""Shows the name of a release. A commit gets seven digits and a link.
+
+The link always leads to the issue's repository, so it is broken if the code is in another repository.
+"""
 
 from aggregator.counts.release_names import (
     COMMIT_DIGITS,

@@ -1,4 +1,7 @@
-"""Lists commands, closings and reopenings, each with its person and time."""
+"""Lists commands, closings and reopenings, each with its person and time.
+
+The client supplies the name of a local account, and the node does not verify that name.
+"""
 
 import heapq
 from collections.abc import Collection, Iterator

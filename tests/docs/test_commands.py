@@ -1,6 +1,7 @@
 """Runs the commands of the README, and of the reference. test_guide.py runs the guide."""
 
 import re
+import shlex
 import tempfile
 import tomllib
 from collections.abc import Generator
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from node.cli.app import make_parser
 from node.config import load
 from tests.docs.commands import ELSEWHERE, GUIDE, PAGES, ROOT, Command, blocks, commands, elsewhere
 from tests.docs.world import World
@@ -103,6 +105,19 @@ def test_skipped_commands_have_a_reason_and_still_exist() -> None:
     lines = [each.line for page in PAGES for each in commands(page)]
     assert len([line for line in lines if not elsewhere(line)]) > 25
     assert [start for start in ELSEWHERE if not any(line.startswith(start) for line in lines)] == []
+
+
+@pytest.mark.long
+def test_commands_that_cannot_run_here_have_valid_options():
+    """`exec` and `follow` are left out, because they do not use this parser."""
+    call = re.compile(r"(?:^|sudo |\| |-- |/bin/)aggregator (?!exec|follow)([^|<>;&\n]*)", re.MULTILINE)
+    texts = [each.line for page in PAGES for each in commands(page) if elsewhere(each.line)]
+    texts += [text for page in PAGES if page.name != "commands.md" for text in blocks("text", page)]
+    found = [arguments for text in texts for arguments in call.findall(text)]
+    assert len(found) > 25
+    parser = make_parser()
+    for arguments in found:
+        assert parser.parse_args(shlex.split(arguments, comments=True)).run, arguments
 
 
 def test_every_command_is_in_a_marked_block() -> None:

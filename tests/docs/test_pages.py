@@ -100,6 +100,12 @@ def test_reference_matches_the_code():
         assert path.read_text() == generated, "run: make reference"
 
 
+def test_table_rows_stay_on_one_line():
+    """Markdown ends a row at a line break."""
+    for page in PAGES:
+        assert re.findall(r"(?m)^\| .*[^|\n]$", page.read_text()) == [], page
+
+
 def test_every_page_is_reachable_from_the_readme() -> None:
     reached, waiting = set[Path](), [ROOT / "README.md"]
     while waiting:

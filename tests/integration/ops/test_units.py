@@ -71,6 +71,27 @@ def test_destination_can_contain_a_space(tmp_path: Path):
     assert [each.name for each in root.rglob("*") if each.is_file()] == ["config.toml"]
 
 
+@pytest.mark.long
+def test_installed_manual_has_working_links_and_no_page_of_an_earlier_release(installed, tmp_path):
+    [manual] = installed.root.rglob("share/doc/error-aggregator")
+    (manual / "sentry.md").touch()
+    script("files", tmp_path)
+    assert not (manual / "sentry.md").exists()
+
+    units = "".join(unit.read_text() for unit in installed.root.rglob("*.service"))
+    targets = [installed.root / path for path in re.findall(r"Documentation=file:/+(\S+)", units)]
+    assert targets
+    for page in manual.rglob("*.md"):
+        links = re.findall(r"\]\(([^)#:\s]+)[#)]", page.read_text())
+        # The source code is not installed with the manual.
+        targets += [
+            page.parent / link
+            for link in links
+            if not re.match(r"(\.\./)*(aggregator|node|tests)/", link)
+        ]
+    assert [target for target in targets if not target.exists()] == []
+
+
 def option(unit: Path, section: str, name: str) -> str:
     parser = configparser.RawConfigParser(strict=False, delimiters="=", comment_prefixes="#")
     parser.optionxform = str  # pyright: ignore[reportAttributeAccessIssue]  # as its documentation says

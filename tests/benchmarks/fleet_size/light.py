@@ -47,6 +47,8 @@ def measure_light(label: str, full: MeasuredNode, light: MeasuredNode, idle: flo
             f"light node, {label}: idle CPU", 100 * (cpu(light) - before) / idle, "%", IDLE_PERCENT
         )
         yield Figure(f"light node, {label}: memory", light.memory(), "MiB", MEMORY_MIB)
+        light.run("status")
+        yield Figure(f"light node, {label}: memory after status", light.memory(), "MiB")
         light.kill()
         full.kill()
 

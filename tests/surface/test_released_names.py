@@ -14,6 +14,7 @@ from tests.releases import unpack_release
 
 # By release, the latest first: the names that no short wrapper can serve. The changelog names them. Never add one.
 LOST = {
+    "d7152da4": set(),
     "0a586b39": set(),
     "5bd978a9": set(),
     "acfd7ed7": set(),

@@ -95,12 +95,12 @@ class Ingest(Struct, frozen=True):
     socket_mode: Annotated[
         str,
         Meta(pattern=r"^0?[0-7]{3}\Z"),
-        'File mode of the sockets, such as "0660". Under systemd, set SocketMode= in the socket units instead.',
+        'File mode of the sockets, such as "0660". Under systemd, also set SocketMode= in the socket units.',
     ] = "0660"
     group: Annotated[
         Text,
-        "Unix group that owns the sockets. If empty, it is the node's group. Under systemd, set SocketGroup= in the "
-        "socket units instead.",
+        "Unix group that owns the sockets. If empty, it is the node's group. Under systemd, also set SocketGroup= in "
+        "the socket units.",
     ] = ""
     spool: Annotated[
         tuple[Text, ...],

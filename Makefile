@@ -72,7 +72,7 @@ slow: ## run the slow tests, as the nightly job does: more seeds and kills, fixe
 simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)
 
-bench: $(STAMP) ## measure speed and memory beside their baselines (about 25 minutes; docs/internals/performance.md)
+bench: $(STAMP) ## measure speed and memory beside their baselines (about an hour; docs/internals/performance.md)
 	@sh tools/unpack_rsyslog.sh "$(VENV)/rsyslog"
 	@$(BIN)/python -m tests.benchmarks $(BENCH_ARGS)
 

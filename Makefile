@@ -56,7 +56,7 @@ pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
 	@$(PYTEST) -n $(TEST_WORKERS) --dist loadfile $(TEST_ORDER) -m '$(TESTS)' $(TEST_ARGS)
 
-test-all: style ## check style and types, and run the long tests too, as CI does (about 40 minutes on two cores)
+test-all: style ## check style and types, and run the long tests too, as CI does (about 50 minutes on two cores)
 	@$(MAKE) --no-print-directory test; quick=$$?; \
 	$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='long and not slow' && exit $$quick
 

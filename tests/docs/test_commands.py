@@ -19,7 +19,12 @@ from tests.fleet.shop import eventually
 README = ROOT / "README.md"
 FAILS = "\n\ndef gather():\n    raise OSError('the feed is gone')\n\n\ngather()\n"
 # expected exit status, if it is not 0
-ENDS = {"aggregator exec -- ./backup.sh": 3, "aggregator exec --every 1d -- ./backup.sh": 3, "aggregator exec --schedule '0 3 * * *' -- ./backup.sh": 3, "aggregator doctor": None}
+ENDS = {
+    "aggregator exec -- ./backup.sh": 3,
+    "aggregator exec --every 1d -- ./backup.sh": 3,
+    "aggregator exec --schedule '0 3 * * *' -- ./backup.sh": 3,
+    "aggregator doctor": None,
+}
 
 
 def runnable(page: Path) -> list[Command]:

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 FRAMES_KNOWN = 4_096  # remembered; then all are forgotten
 LINES_KNOWN = 128  # of another program; its records share most lines of log and stack trace
 SNIPPETS_KNOWN = 256
-NAMES_KNOWN = 64  # of exception types, and as many of threads
+NAMES_KNOWN = 64  # So many names of exception types are cached, and as many names of threads.
 SNIPPET_LINES = 3  # before the failing line, and after it
 SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep

@@ -1,4 +1,4 @@
-"""The number of requests that one node sends to GitHub. `docs/reference/promises.md` contains these numbers."""
+"""The number of requests that one node sends to GitHub. `docs/reference/promises.md` has the main ones."""
 
 from collections.abc import AsyncGenerator
 

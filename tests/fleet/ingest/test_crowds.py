@@ -3,7 +3,6 @@
 import os
 import resource
 import socket
-import time
 from collections.abc import Generator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -11,12 +10,17 @@ from pathlib import Path
 import pytest
 
 from aggregator.limits import CONNECTIONS
+from node.store.store import READERS
 from tests.fleet.harness import DaemonProcess
+from tests.fleet.shop import eventually
 from tests.sender import Sender, error, frame, new_session, numbered
 
 SIZE = 1_000  # connections
 PATIENCE = 120.0  # seconds, so that a broken test ends
 GROWTH = 48 * 1024 * 1024  # bytes by which memory may grow under overload
+# A node opens these descriptors after it begins to listen: four for its other servers, and two for each database
+# connection that it adds to its pool when reads overlap.
+LATE_DESCRIPTORS = 4 + 2 * READERS
 LARGE = frame(error(1, logs=["x" * 1000] * 240))
 DEAF = b'{"message":"x","type":"Deaf"}\n' * 1000
 
@@ -28,6 +32,12 @@ def memory(node: DaemonProcess) -> int:
 
 def descriptors(node: DaemonProcess) -> int:
     return len(os.listdir(f"/proc/{node.pid}/fd"))
+
+
+def count_ingest_sockets(node):
+    """Count the listening socket and its connections. The kernel lists them under the path that the node bound."""
+    lines = Path(f"/proc/{node.pid}/net/unix").read_text(errors="replace").splitlines()
+    return sum(f" {node.directory}/" in line and node.socket.name in line for line in lines)
 
 
 @contextmanager
@@ -76,9 +86,12 @@ def test_programs_can_report_beside_a_thousand_connections(node: DaemonProcess, 
         report(node, 100)
         assert descriptors(node) <= before + CONNECTIONS
         assert memory(node) - was <= GROWTH
-    end = time.monotonic() + PATIENCE
-    while descriptors(node) > before:
-        assert time.monotonic() < end, f"{descriptors(node)} descriptors, {before} before"
-        time.sleep(0.05)
+    eventually(
+        lambda: count_ingest_sockets(node) == 1 and descriptors(node) <= before + LATE_DESCRIPTORS,
+        "only the listening socket remains",
+        shown=lambda: (
+            f"{count_ingest_sockets(node)} sockets, {descriptors(node) - before} new descriptors"
+        ),
+    )
     assert sum(node.counts().values()) >= counted + 100
     report(node, 100)

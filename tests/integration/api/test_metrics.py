@@ -1,6 +1,7 @@
 """Metrics for Prometheus, on the control socket and on a loopback port if one is configured."""
 
 import contextlib
+import gc
 import os
 import socket
 from pathlib import Path
@@ -74,6 +75,7 @@ async def test_silent_clients_of_the_port_take_few_descriptors_and_delay_nobody(
     with bind_loopback("127.0.0.1:0") as bound, contextlib.ExitStack() as clients:
         address = bound.getsockname()
         silent = [clients.enter_context(socket.create_connection(address)) for _ in range(50)]
+        gc.collect()  # Otherwise, files of earlier tests could close between the two counts.
         before = len(os.listdir("/proc/self/fd"))
         async with trio.open_nursery() as nursery:
             await nursery.start(Metrics(some_view(tmp_path).services).serve, bound)

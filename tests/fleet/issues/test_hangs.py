@@ -97,6 +97,7 @@ def test_the_example_of_the_guide_gets_its_issue_and_a_fix_only_on_request(shop,
     assert [line for line in quoted if line not in issue["body"]] == []
     assert "The program made no progress for 1s, and was left running.\n" in issue["body"]
     assert "prefetch:\n  loader.py" in issue["body"]
+    node.wait_state("Hang", "filed")
     shown = node.run_cli("show", "1").stdout
     assert "no progress\n\nOther threads" in shown
     with web_process(node) as site, httpx.Client(follow_redirects=True) as browser:

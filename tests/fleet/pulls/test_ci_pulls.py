@@ -61,6 +61,7 @@ def test_failure_on_a_release_branch_gets_a_draft_against_that_branch_after_a_co
     shop.wait_request("GET", "actions/runs$", 2)
     ci.run("failure", branch=release, sha=commit, log=job_log("Error: spawn /app/build.sh EACCES"))
     eventually(shop.issues, "the issue", shown=node.story)
+    node.wait_state("CI failed", "filed")
 
     shop.act("comment", 1, body="/fix", login="writer", permission="push")
     eventually(pulls, "the draft", 300, shown=node.story)

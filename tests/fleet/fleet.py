@@ -13,6 +13,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Itera
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from functools import cache
+from itertools import combinations
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -177,6 +178,22 @@ class Fleet:
     async def all_linked(self, *names: str) -> bool:
         some = [self[name] for name in names] or self.running
         return await all_of(self._sees(node, some) for node in some)
+
+    async def partition(self, *sides: Sequence[str]) -> None:
+        """Cut the cables between these sides, once the nodes of each side know how to reach each other.
+
+        `linked` is not enough, because nodes see each other through the founder before they learn the addresses.
+        """
+
+        async def knows_address(one: str, other: str) -> bool:
+            return bool((await self[one].peers())[self[other].peer].listens)
+
+        async def can_connect(one: str, other: str) -> bool:
+            return await knows_address(one, other) or await knows_address(other, one)
+
+        pairs = [pair for side in sides for pair in combinations(side, 2)]
+        await until(lambda: all_of(can_connect(*pair) for pair in pairs), PATIENCE)
+        self.cables.cut(*sides)
 
     async def agree(self, expected: Mapping[str, int], *names: str, within: float = PATIENCE) -> float:
         """Wait until each node shows exactly these counts. Returns the seconds that it took."""

@@ -53,7 +53,7 @@ async def test_machines_that_set_one_value_during_a_partition_agree_afterwards(f
     async with fleet(founded, hub, tmp_path, "alice", "bob", cables=True) as some:
         alice, bob = some
         await some.linked()
-        some.cables.cut(["alice"], ["bob"])
+        await some.partition(["alice"], ["bob"])
         for node, key, value in (
             (alice, "bundle.threshold", 10),
             (alice, "bundle.threshold", 20),

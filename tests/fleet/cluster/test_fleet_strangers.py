@@ -113,7 +113,7 @@ async def test_counts_of_a_banned_member_have_no_effect_on_any_node(
         await some.linked()
         await some["dave"].report(error(1))
         await some.agree({name(1): 1})
-        some.cables.cut(("alice", "bob"), ("carol", "dave"))
+        await some.partition(("alice", "bob"), ("carol", "dave"))
         await trio.to_thread.run_sync(some["alice"].control.ban, Ban(subject=some["dave"].peer))
         await trio.sleep(2 * WINDOW)  # a window that began after the ban
         await some["dave"].report(error(1), error(2))

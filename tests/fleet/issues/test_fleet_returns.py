@@ -64,7 +64,7 @@ async def test_two_partitions_agree_after_an_hour_and_have_one_issue_per_bug(
     names = tuple(each for side in SIDES for each in side)
     async with fleet(founded, hub, tmp_path, *names, cables=True) as some:
         await some.linked()
-        some.cables.cut(*SIDES)
+        await some.partition(*SIDES)
         for _ in range(4):
             await report_on_both_sides(some)
             await trio.sleep(WINDOW)  # the test needs time to pass

@@ -193,7 +193,7 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
         # The error gets its issue, but no fix, because the script is not in the repository yet.
         await wait_state("refused")
         (row,) = await some["alice"].errors()
-        some.cables.cut(["alice"], ["bob"])
+        await some.partition(["alice"], ["bob"])
         for name in names:
             await some.leader([name])
 

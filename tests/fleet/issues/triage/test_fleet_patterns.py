@@ -70,7 +70,7 @@ async def test_thirty_names_on_three_machines_end_as_one_error_and_one_issue(tmp
         for number, node in enumerate(some):
             await node.report(declined(30 * number, count=3))
         await until(lambda: has_issues(3, 3, 3), PATIENCE)
-        some.cables.cut(["alice"], ["bob", "carol"])
+        await some.partition(["alice"], ["bob", "carol"])
         for number, node in enumerate(some):
             await node.report(*decline(30 * number + 1, 30 * number + 30, count=3))
         pattern = await trio.to_thread.run_sync(wait_for_pattern, some["alice"])
@@ -86,7 +86,7 @@ async def test_split_survives_learning_on_the_other_side_of_a_partition(tmp_path
     async with fleet(founded, hub, tmp_path, *NAMES[:2], cables=True) as some:
         alice, bob = some
         await some.linked()
-        some.cables.cut(["alice"], ["bob"])
+        await some.partition(["alice"], ["bob"])
         await alice.report(*decline(0, 10))
         pattern = await trio.to_thread.run_sync(wait_for_pattern, alice)
         await trio.to_thread.run_sync(cli, alice.directory, "split", pattern)

@@ -35,7 +35,7 @@ def let_file(machine, shop):
 
 
 class Machine(FleetNode):
-    """`stack` kills its node. It reads its spool once an hour."""
+    """`stack` kills its node. It reads its spool once an hour, so that tests see what a start or a stop delivers."""
 
     def __init__(self, directory, stack):
         variables = {"AGGREGATOR_INGEST_SPOOL_INTERVAL": "1h"}
@@ -52,6 +52,18 @@ class Machine(FleetNode):
     def named(self):
         """Its node takes the name of its directory as the host name."""
         self.program = ("-m", "tests.fleet.named_node")
+        return self
+
+    def with_programs(self):
+        """Programs that run in its environment report to its node, and the node reads its spool every second.
+
+        A program that exits waits only briefly for the node. On a busy machine, its errors go to the spool instead.
+        """
+        self.environment |= {
+            "AGGREGATOR_SOCKET": str(self.socket),
+            "AGGREGATOR_SPOOL": str(self.spool),
+            "AGGREGATOR_INGEST_SPOOL_INTERVAL": "1s",
+        }
         return self
 
     def found(self):

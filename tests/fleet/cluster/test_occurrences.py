@@ -36,9 +36,9 @@ def start_fleet(folder, stack):
     first, second, light, reader = (
         make_machine(folder / name, stack) for name in ("web1", "web2", "spot", "desk")
     )
-    first.found()
+    first.with_programs().found()
     for machine in (second, reader):
-        machine.join(first.invite()).start()
+        machine.with_programs().join(first.invite()).start()
         machine.wait_linked(first)
     light.join(first.invite("--light")).start()
     return first, second, light, reader

@@ -119,16 +119,13 @@ def test_the_script_of_the_guide_stops_each_bad_commit_and_ships_the_fix(tmp_pat
         "eeeeeee": "good",
     }
     with ExitStack() as stack:
-        full = Machine(tmp_path / "full", stack).found()
+        full = Machine(tmp_path / "full", stack).with_programs().found()
         files = {"deploy.sh": DEPLOY, "billing.py": BILLING, "running": "aaaaaaa\n", **commits}
         for file, text in files.items():
             (full.directory / file).write_text(text)
         (full.directory / "deploy.sh").chmod(0o755)
         command = f'aggregator() {{ {forked.shell_command("node.cli")} --config {full.config} "$@"; }}\n'
-        environment = full.environment | {
-            "PYTHON": sys.executable,
-            "AGGREGATOR_SOCKET": str(full.socket),
-        }
+        environment = full.environment | {"PYTHON": sys.executable}
 
         def run(text, commit):
             arguments = ["bash", "-c", text, "script", commit]

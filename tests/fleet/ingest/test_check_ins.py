@@ -13,10 +13,9 @@ from tests.releases import unpack_release
 def run_job(machine, name, status=0):
     """Returns its standard error."""
     command = [sys.executable, "-m", "aggregator", "exec", "--schedule=@yearly", "--name", name]
-    places = {"AGGREGATOR_SOCKET": str(machine.socket), "AGGREGATOR_SPOOL": str(machine.spool)}
     done = forked.run(
         [*command, "/bin/sh", "-c", f"exit {status}"],
-        env=machine.environment | places,
+        env=machine.environment,
         cwd=machine.directory,
     )
     assert done.returncode == status
@@ -31,7 +30,7 @@ def results(machine):
 def test_light_node_delivers_runs_at_once_after_a_crash_and_at_a_stop(tmp_path):
     with ExitStack() as stack:
         full = Machine(tmp_path / "full", stack).found()
-        worker = Machine(tmp_path / "worker", stack).join(full.invite("--light"))
+        worker = Machine(tmp_path / "worker", stack).with_programs().join(full.invite("--light"))
         worker.start()
         assert not run_job(worker, "first")
         wait_for(lambda: results(full) == {"first": "ok"})
@@ -52,7 +51,7 @@ def test_light_node_delivers_runs_at_once_after_a_crash_and_at_a_stop(tmp_path):
 @pytest.mark.parametrize("release", [pytest.param("125679bd", marks=pytest.mark.slow), "00ccfadf"])
 def test_old_node_counts_only_failures_and_has_the_runs_after_its_upgrade(tmp_path, release):
     with ExitStack() as stack:
-        machine = Machine(tmp_path / "old", stack)
+        machine = Machine(tmp_path / "old", stack).with_programs()
         run_job(machine, "spooled")
         run_job(machine, "spooled badly", status=3)
         today = machine.environment
@@ -77,7 +76,7 @@ def test_light_node_keeps_a_run_until_its_full_node_is_upgraded(tmp_path):
         full = Machine(tmp_path / "full", stack)
         today = full.environment
         full.environment = today | {"PYTHONPATH": str(unpack_release("00ccfadf"))}
-        worker = Machine(tmp_path / "worker", stack).join(full.found().invite("--light"))
+        worker = Machine(tmp_path / "worker", stack).with_programs().join(full.found().invite("--light"))
         worker.start()
         run_job(worker, "backup", status=3)
         wait_for(lambda: full.counts() and "too old" in worker.run("status", check=False))

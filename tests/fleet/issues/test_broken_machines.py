@@ -36,7 +36,7 @@ def cuda_error(message, **more):
 
 
 def make_machine(directory, stack):
-    machine = Machine(directory, stack)
+    machine = Machine(directory, stack).with_programs()
     machine.environment["AGGREGATOR_NODE_NAME"] = directory.name
     return machine
 

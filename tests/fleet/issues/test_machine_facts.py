@@ -101,7 +101,7 @@ def test_versions_and_the_job_appear_wherever_an_error_is_shown(start, shop, tmp
 @pytest.mark.long
 def test_older_node_counts_the_records_and_its_issue_has_no_facts(shop, tmp_path):
     with ExitStack() as stack:
-        filer, worker = (Machine(tmp_path / name, stack) for name in ("old", "new"))
+        filer, worker = (Machine(tmp_path / name, stack).with_programs() for name in ("old", "new"))
         filer.environment["PYTHONPATH"] = f"{unpack_release('4f0f8478')}:{ROOT}"
         let_file(filer, shop)
         filer.found()

@@ -127,11 +127,10 @@ def test_filer_of_the_last_release_does_not_publish_log_fields(shop, tmp_path):
         filer.environment["PYTHONPATH"] = f"{unpack_release('7725e727')}:{ROOT}"
         let_file(filer, shop)
         filer.found()
-        worker.join(filer.invite()).start()
+        worker.with_programs().join(filer.invite()).start()
         worker.wait_linked(filer)
         (tmp_path / "billing.py").write_text(BILLING)
-        variables = {"AGGREGATOR_SOCKET": str(worker.socket), "AGGREGATOR_SPOOL": str(worker.spool)}
-        forked.run([sys.executable, "billing.py"], env=worker.environment | variables, cwd=tmp_path)
+        forked.run([sys.executable, "billing.py"], env=worker.environment, cwd=tmp_path)
         (row,) = wait_for(lambda: [row for row in filer.control.errors() if row.count == 3])
         wait_for(lambda: "billing.py" in filer.run("show", row.signature))
         assert STREET in worker.run("show", row.signature)

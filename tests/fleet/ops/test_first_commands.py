@@ -15,6 +15,7 @@ import pytest
 
 from tests.fleet.harness import PATIENCE, ROOT
 from tests.fleet.shop import eventually
+from tests.integration.programs import PATIENT
 from tests.isolation import own_variables
 
 CRASH = "import aggregator; aggregator.install(service='oven', on_absent='drop'); 1 / 0"
@@ -81,7 +82,7 @@ def test_node_commands_and_library_find_each_other_without_a_runtime_directory(h
     with shell.running_node():
         assert (home / ".local/state/error-aggregator/run/ingest.sock").is_socket()
         for count, variables in enumerate(shells, 1):
-            shell.python("-c", CRASH, **variables)
+            shell.python("-c", CRASH, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables)
             rows = json.loads(shell.run("errors", "--json", **variables).stdout)
             assert [row["count"] for row in rows] == [count]
             assert shell.run("doctor", "--offline", **variables).returncode == 0

@@ -3,8 +3,9 @@
 import os
 import resource
 import socket
+from collections import Counter
 from collections.abc import Generator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -18,9 +19,8 @@ from tests.sender import Sender, error, frame, new_session, numbered
 SIZE = 1_000  # connections
 PATIENCE = 120.0  # seconds, so that a broken test ends
 GROWTH = 48 * 1024 * 1024  # bytes by which memory may grow under overload
-# A node opens these descriptors after it begins to listen: four for its other servers, and two for each database
-# connection that it adds to its pool when reads overlap.
-LATE_DESCRIPTORS = 4 + 2 * READERS
+# The pool of database readers grows when reads overlap. The writer and the event loop have one connection each.
+DATABASE_FILES = Counter({"state.db": READERS + 2, "state.db-wal": READERS + 2})
 LARGE = frame(error(1, logs=["x" * 1000] * 240))
 DEAF = b'{"message":"x","type":"Deaf"}\n' * 1000
 
@@ -34,10 +34,13 @@ def descriptors(node: DaemonProcess) -> int:
     return len(os.listdir(f"/proc/{node.pid}/fd"))
 
 
-def count_ingest_sockets(node):
-    """Count the listening socket and its connections. The kernel lists them under the path that the node bound."""
-    lines = Path(f"/proc/{node.pid}/net/unix").read_text(errors="replace").splitlines()
-    return sum(f" {node.directory}/" in line and node.socket.name in line for line in lines)
+def open_files(node):
+    """Count the node's descriptors by the file or socket that they refer to."""
+    found = Counter()
+    for descriptor in Path(f"/proc/{node.pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # The node has closed it in the meantime.
+            found[descriptor.readlink().name] += 1
+    return found
 
 
 @contextmanager
@@ -66,6 +69,7 @@ def report(node: DaemonProcess, records: int) -> None:
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Generator[DaemonProcess]:
     with DaemonProcess(Path(tmp_path_factory.mktemp("crowds"))) as node:
+        eventually(lambda: "node started" in node.output.read_text(), "all sockets are open")
         report(node, 1000)
         yield node
 
@@ -81,17 +85,15 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Generator[DaemonProcess]:
 )
 def test_programs_can_report_beside_a_thousand_connections(node: DaemonProcess, data: bytes) -> None:
     counted, was = sum(node.counts().values()), memory(node)
-    before = descriptors(node)
+    before, allowed = descriptors(node), open_files(node) | DATABASE_FILES
     with crowd(node, data):
         report(node, 100)
         assert descriptors(node) <= before + CONNECTIONS
         assert memory(node) - was <= GROWTH
     eventually(
-        lambda: count_ingest_sockets(node) == 1 and descriptors(node) <= before + LATE_DESCRIPTORS,
-        "only the listening socket remains",
-        shown=lambda: (
-            f"{count_ingest_sockets(node)} sockets, {descriptors(node) - before} new descriptors"
-        ),
+        lambda: open_files(node) <= allowed,
+        "every new descriptor is closed",
+        shown=lambda: open_files(node) - allowed,
     )
     assert sum(node.counts().values()) >= counted + 100
     report(node, 100)

@@ -1,4 +1,4 @@
-"""The first commands of a user who is not root, also in a shell without `XDG_RUNTIME_DIR`."""
+"""The first commands work for a user who is not root, even in a shell without `XDG_RUNTIME_DIR`."""
 
 import fcntl
 import json

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import grp
 import os
 import stat
 
@@ -70,8 +71,6 @@ def _may_create(directory: str) -> bool:
 
 def _find_group(path: str) -> str:
     """The group whose members may use the socket, or "" if joining it is no fix."""
-    import grp
-
     try:
         found = os.stat(path)
     except OSError:

@@ -11,7 +11,6 @@ import functools
 import os
 import sys
 
-from aggregator.client.client import Client
 from aggregator.client.logs import Scope
 from aggregator.client.settings import NO, Settings, read_word
 
@@ -19,6 +18,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
+    from aggregator.client.client import Client
     from aggregator.client.settings import Hook, OnAbsent
     from aggregator.records.record import Severity
 
@@ -95,7 +95,10 @@ def install(
     try:
         settings = Settings(**arguments)
         if _client is None:
-            _client = Client(settings)
+            # A disabled library does not pay for this import.
+            from aggregator.client.hosts.startup import start_client
+
+            _client = start_client(settings)
         _client.configure(settings)
     except Exception as error:  # the program must start without us
         sys.stderr.write(

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import gc
-from typing import TYPE_CHECKING, Any
 
 from aggregator.client.capture import is_library
 
+TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import CodeType, FrameType
+    from typing import Any
 
 MAX_DEPTH = 16  # Tasks may await each other in a circle.
 MAX_TASKS = 100  # So many tasks of one group are compared.

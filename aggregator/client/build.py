@@ -11,6 +11,7 @@ import os
 import sys
 import time
 from functools import lru_cache, partial
+from hashlib import blake2b
 from shlex import quote
 
 import aggregator
@@ -249,8 +250,6 @@ def hash_user(user: object) -> str:
     """A name for a person that is the same on all machines, but tells nobody who it is."""
     if user is None:
         return ""
-    from hashlib import blake2b  # loads OpenSSL, which most programs do not need for this
-
     return blake2b(str(user).encode(errors="replace"), digest_size=USER_CHARS // 2).hexdigest()
 
 

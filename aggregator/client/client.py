@@ -28,6 +28,7 @@ from aggregator.client.hooks import Hooks
 from aggregator.client.ignored import is_listed
 from aggregator.client.log_fields import read_log_fields
 from aggregator.client.logs import Logs
+from aggregator.client.machine import GAUGE
 from aggregator.client.marks import (
     MARK,
     Catches,
@@ -301,8 +302,6 @@ def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:
     is_about_space = "o space left" in text or "ENOSPC" in text or "disk is full" in text
     if is_about_space and not capture.is_foreign:
         with contextlib.suppress(Exception):  # The error matters more than the figure.
-            from aggregator.client.machine import GAUGE
-
             capture.machine_facts = GAUGE.read_fresh_disk(time.monotonic())
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import importlib
 import json
 import os
@@ -74,6 +75,7 @@ class JsonLines:
 Codec = MessagePack | JsonLines
 
 
+@functools.cache  # A missing msgpack is searched for only once, during `install()`.
 def choose_codec() -> Codec:
     try:
         return MessagePack()

@@ -10,6 +10,7 @@ import contextlib
 import functools
 import logging
 import sys
+import traceback
 
 from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
 from aggregator.client.printed import is_drawn
@@ -238,8 +239,6 @@ class Frameworks:
 
     def _hook_printing_in(self, bootstrap: object) -> None:
         """Newer versions of Python call that function only when the exception is gone."""
-        import traceback
-
         print_exc = traceback.print_exc
 
         @functools.wraps(print_exc)

@@ -2,24 +2,31 @@
 
 import json
 import socket
-from typing import Any, NamedTuple
+from collections import namedtuple
 
 from aggregator.output.lines import LineSplitter
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 SOCKET = "/run/systemd/journal/socket"
 FIELDS = "MESSAGE,PRIORITY,_PID,_COMM,_SYSTEMD_UNIT,_SYSTEMD_USER_UNIT,AGGREGATOR_STATUS"
 COMMAND = ("journalctl", "--no-pager", "--all", "--output=json", f"--output-fields={FIELDS}")
 
 
-class Entry(NamedTuple):
+class Entry(
+    namedtuple("Entry", "lines unit process time priority reported position boot", defaults=("", ""))
+):  # pyright: ignore[reportUntypedNamedTuple]
+    __slots__ = ()
     lines: list[str]
     unit: str
     process: str
     time: float  # Unix seconds
     priority: int  # as in syslog: 3 is an error, and less is worse
     reported: str  # the exit status, if `note_reported` wrote the entry
-    position: str = ""  # its cursor
-    boot: str = ""  # the id of the boot in which it was written
+    position: str  # its cursor
+    boot: str  # the id of the boot in which it was written
 
 
 def read_entry(line: str | bytes) -> Entry | None:

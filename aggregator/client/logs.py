@@ -27,6 +27,7 @@ from contextvars import Context, ContextVar, copy_context
 from weakref import WeakValueDictionary
 
 from aggregator.client.capture import VARIABLE_CHARS, follow_chain
+from aggregator.client.hosts.coroutines import is_coroutine_function
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -164,9 +165,7 @@ class Scope:
             with Scope(self._tags):
                 return await job(*args, **kwargs)
 
-        from inspect import iscoroutinefunction  # takes 10 ms
-
-        return functools.wraps(job)(run_async if iscoroutinefunction(job) else run)
+        return functools.wraps(job)(run_async if is_coroutine_function(job) else run)
 
     async def __aenter__(self) -> None:
         self._begin()

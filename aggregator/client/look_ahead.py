@@ -9,6 +9,7 @@ An answer is true only if it holds on every path through the code. In doubt, eac
 from __future__ import annotations
 
 import functools
+from dis import get_instructions
 from itertools import pairwise
 
 TYPE_CHECKING = False
@@ -46,8 +47,6 @@ def ends_handling(code: CodeType, offset: int) -> bool:
 
 
 def _disassemble(code: CodeType) -> list[Instruction]:
-    from dis import get_instructions  # Few programs get here.
-
     return [  # In Python 3.11, `dis` does not look up the keywords of a call.
         each._replace(argval=code.co_consts[each.arg or 0]) if each.opname == "KW_NAMES" else each
         for each in get_instructions(code)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import contextlib
 import functools
 import sys
-from typing import cast
 
 from aggregator.client import api
 from aggregator.client.capture import find_caller
 from aggregator.client.hang import EXPECTED_LIMIT, read_limit
+from aggregator.client.hosts.coroutines import is_coroutine_function
 from aggregator.client.stacks import find_owner, name_package
 from aggregator.client.watchdog import WATCHDOG, Block
 
@@ -34,7 +34,8 @@ def expect_progress(within: str | float | timedelta | None = None) -> Expectatio
     expectation = Expectation(within)
     given: Any = within
     if callable(given):  # The decorator lacks its limit, but its function must still run.
-        return cast("Any", expectation(given))
+        decorated: Any = expectation(given)
+        return decorated
     return expectation
 
 
@@ -57,9 +58,7 @@ class Expectation:
             with self:
                 return await function(*args, **kwargs)
 
-        from inspect import iscoroutinefunction  # The import takes 10 ms.
-
-        wrapper: Any = functools.wraps(function)(run_async if iscoroutinefunction(function) else run)
+        wrapper: Any = functools.wraps(function)(run_async if is_coroutine_function(function) else run)
         return wrapper
 
     def __enter__(self) -> Callable[..., None]:

@@ -13,6 +13,7 @@ from aggregator.client.exit_status import BY_SIGNAL as BY_SIGNAL
 from aggregator.client.exit_status import REPORTED as REPORTED
 from aggregator.client.exit_status import as_exit_status as as_exit_status
 from aggregator.client.exit_status import take_status as take_status
+from aggregator.client.journal import note_reported
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,9 +37,7 @@ class FinalAnswer(Answer):
 def mark_reported(status: int) -> None:
     """If `aggregator exec` or systemd started this program, say that its failure with this status is reported."""
     if (invocation := os.environ.get("INVOCATION_ID", "")).isalnum():
-        with contextlib.suppress(OSError, ImportError):
-            from aggregator.client.journal import note_reported
-
+        with contextlib.suppress(OSError):
             note_reported(invocation, status)
     if path := os.environ.get(REPORTED):
         with contextlib.suppress(OSError):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import sys
+from dis import get_instructions, hasname, opname
 from itertools import takewhile
 from types import CodeType, TracebackType
 
@@ -65,8 +66,6 @@ def watch_exit(exception: BaseException) -> Callable[[], bool] | None:
 @functools.lru_cache(maxsize=32)
 def _find_exits(code: CodeType, start: int) -> set[int | None]:
     """Their line numbers."""
-    from dis import get_instructions, hasname  # few programs get here
-
     following = (each for each in get_instructions(code) if each.offset > start)
     handler = takewhile(lambda each: each.opname != "POP_EXCEPT", following)
     exits = (each.positions for each in handler if each.opcode in hasname and each.argval in _EXITS)
@@ -75,8 +74,6 @@ def _find_exits(code: CodeType, start: int) -> set[int | None]:
 
 def _find_raises(exception: BaseException) -> Generator[tuple[int, bool]]:
     """For each `raise` before the next `except` clause: the number of its operands, and if the last is a variable."""
-    from opcode import opname  # few programs get here
-
     if exception.__traceback__ is None:
         return
     frame = exception.__traceback__.tb_frame

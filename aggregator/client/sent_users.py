@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from aggregator.client.build import hash_user
+from aggregator.user_bit import bit_of
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Hashable
@@ -30,10 +33,6 @@ class SentUsers:
 
 def _find_bit(user: object) -> int:
     try:
-        # Most programs name no users, so they need not load these modules.
-        from aggregator.client.build import hash_user
-        from aggregator.user_bit import bit_of
-
         return bit_of(hash_user(user))
     except Exception:  # The error matters more than its user.
         return 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import reprlib
+from dis import get_instructions
 from itertools import islice
 
 TYPE_CHECKING = False
@@ -32,7 +33,8 @@ class ShortRepr(reprlib.Repr):
         return list(dict.fromkeys(each for each in values if type(each) in _KEY_TYPES))
 
     def repr_dict(self, x: dict[Any, Any], level: int) -> str:
-        from aggregator.redact.assignments import is_secret_entry  # It would slow down every start.
+        # `install()` has already loaded this module, and a disabled library does not need it.
+        from aggregator.redact.assignments import is_secret_entry
 
         if self._operands is None:
             self._operands = self._find_operands()
@@ -48,8 +50,6 @@ class ShortRepr(reprlib.Repr):
 @functools.lru_cache(maxsize=256)
 def _read_line(code: CodeType, offset: int) -> tuple[list[object], list[str]]:
     """The constants and the names of the variables that the failing lines load. This opens no file."""
-    from dis import get_instructions  # It is slow to import, and few programs get here.
-
     first, last, _, _ = next(islice(code.co_positions(), offset // 2, None))
     lines = range(first or 0, (last or 0) + 1)  # A call may span several lines.
     constants: list[object] = []

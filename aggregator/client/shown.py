@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+from binascii import crc32
 from collections import deque
 
 from aggregator.client.exit_status import BY_SIGNAL
@@ -51,6 +52,7 @@ class ShownExceptions:
         self._last.clear()
         if names and (invocation := os.environ.get("INVOCATION_ID", "")).isalnum():
             with contextlib.suppress(OSError, ImportError):
+                # `install()` has already loaded this module, and `exec` starts faster without it.
                 from aggregator.client.journal import note_reported
 
                 note_reported(invocation, names)
@@ -112,8 +114,6 @@ def _name_end(text: str, size: int = END_CHARS[-1]) -> str:
 
 def _name(type: str, message: str) -> str:
     """A hash, because the message may hold a secret."""
-    from binascii import crc32
-
     start = "".join(message.partition("\n")[0].split())[:MESSAGE_CHARS]
     return f"x{crc32((type.rpartition('.')[2] + start).encode(errors='replace')):08x}"
 

@@ -7,28 +7,34 @@ import gc
 import sys
 import threading
 from _thread import get_ident
+from collections import namedtuple
 from functools import cached_property
 from types import FrameType
-from typing import Any, NamedTuple
 
 from aggregator.client.awaits import continue_in_tasks, read_task
-from aggregator.client.watch import COROUTINE
+from aggregator.client.hosts.coroutines import COROUTINE
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # These functions run while a debugger waits for its user. ipdb, pudb and Celery's rdb build on bdb.
 _PROMPTS = ("interaction", "do_wait_suspend", "_do_wait_suspend")
 _DEBUGGERS = ("bdb", "pdb", "pdbpp", "pudb", "IPython", "pydevd")
 
 
-class Owner(NamedTuple):
+class Owner(namedtuple("Owner", "thread_id thread task greenlet", defaults=(None, None))):  # pyright: ignore[reportUntypedNamedTuple]
     """The thread, task or greenlet that runs a block."""
 
+    __slots__ = ()
     thread_id: int
     thread: threading.Thread  # A later thread may get the same id.
-    task: Any = None
-    greenlet: Any = None
+    task: Any
+    greenlet: Any
 
 
-class Look(NamedTuple):
+class Look(namedtuple("Look", "frames thread_frames awaited")):  # pyright: ignore[reportUntypedNamedTuple]
+    __slots__ = ()
     frames: list[FrameType]  # These show where the owner waits, including the tasks that it awaits.
     thread_frames: list[FrameType]
     awaited: list[Any]  # These are the innermost tasks that the owner waits for.

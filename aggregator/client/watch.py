@@ -10,8 +10,8 @@ import functools
 
 from aggregator.client import api
 from aggregator.client.hooks import is_stop
-
-COROUTINE = 0x80  # inspect.CO_COROUTINE; `inspect` takes 10 ms to import
+from aggregator.client.hosts.coroutines import COROUTINE as COROUTINE
+from aggregator.client.hosts.coroutines import is_coroutine_function
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,8 +58,7 @@ class Watch:
             with self:
                 return await main(*args, **kwargs)
 
-        code: Any = getattr(main, "__code__", None)
-        wrapper: Any = run_async if code and code.co_flags & COROUTINE else run
+        wrapper: Any = run_async if is_coroutine_function(main) else run
         return wrapper
 
     def __enter__(self) -> None:

@@ -2,8 +2,6 @@
 
 The thread starts with the first error and ends when nothing is left to do. If no thread can be started, because the
 interpreter ends, `flush` does the work itself. After a fork the child starts anew, and the parent sends its own errors.
-
-Most programs never fail, so the modules that only the sender needs are loaded with the first error.
 """
 
 from __future__ import annotations
@@ -16,9 +14,11 @@ import time
 from _thread import start_new_thread  # if gevent replaces threads later, it must fit the queue
 from queue import Empty, SimpleQueue
 
+from aggregator.client.access import explain_denial
 from aggregator.client.counters import Counters
 from aggregator.client.handover import Handover, WaitBudget, is_daemon_process, is_in_event_loop
 from aggregator.client.queue import ALONE, RECORDS, FoldedKey, RecordQueue
+from aggregator.client.sender import Sender
 from aggregator.client.sent_users import SentUsers
 from aggregator.client.settings import socket_paths
 
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 
     from aggregator.client.capture import Capture
     from aggregator.client.queue import Key
-    from aggregator.client.sender import Sender
     from aggregator.client.settings import Settings
 
 GRACE_SECONDS = 1.0  # that a flush may take longer, to write to the disk
@@ -196,8 +195,6 @@ class Worker:
         """Print the fix once. The sender thread cannot do it: its line could land in the middle of a traceback."""
         self._has_checked_access = True
         with contextlib.suppress(Exception):  # stderr may be closed, or any object
-            from aggregator.client.access import explain_denial
-
             if not self._denial and (denial := explain_denial(self._settings())):
                 self._denial = denial
                 sys.stderr.write(denial + "\n")
@@ -209,12 +206,6 @@ class Worker:
         return self._sender is None or self._sender.is_idle()
 
     def _ensure_running(self) -> bool:
-        try:
-            # not in the thread: if the program forks meanwhile, the child could never load it
-            import aggregator.client.sender  # noqa: F401  # pyright: ignore[reportUnusedImport]
-        except (ImportError, OSError):
-            # the program may have no descriptor left; the next call tries again
-            return False
         with self._lock:
             if self._running:
                 return True
@@ -230,8 +221,6 @@ class Worker:
         self._thread = threading.get_ident()
         try:
             if self._sender is None:
-                from aggregator.client.sender import Sender
-
                 self._sender = Sender(self._settings, self.counters, self._waiting)
             while not (only.done.is_set() if only else self._end_if_idle()):
                 requests = self._wait(self._sender.wait_answer())

@@ -25,6 +25,7 @@ from aggregator.client.capture import (
     read_message,
 )
 from aggregator.client.hooks import Hooks
+from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.ignored import is_listed
 from aggregator.client.log_fields import read_log_fields
 from aggregator.client.logs import Logs
@@ -62,13 +63,19 @@ class Client:
         self.settings = settings
         self._deployment = ""
         self.log = Logs(settings.log_lines)
-        self.worker = Worker(lambda: self.settings)
+        self._worker = Worker(lambda: self.settings)
         self._hooks = Hooks(self)
         self._removed = False
         self._begin()
         atexit.register(self._end_program)
         self._exit, os._exit = os._exit, self._exit_at_once
-        os.register_at_fork(after_in_child=self._after_fork)
+        reset_after_fork(self._after_fork)
+
+    @property
+    def worker(self) -> Worker:
+        """The worker holds all locks of the client, so it is reset first if the process has forked."""
+        notice_fork()
+        return self._worker
 
     def _begin(self) -> None:
         self._ids = itertools.count(1)
@@ -93,6 +100,7 @@ class Client:
         A hook sets the option `shown` if the output has the exception: the further arguments of `ShownExceptions.add`.
         """
         try:
+            notice_fork()
             if not isinstance(exception, BaseException):
                 self.worker.counters.drop("not an exception")
                 return ""
@@ -141,10 +149,10 @@ class Client:
         may_fold = options.pop("may_fold", "answer" not in options)
         origin, user = find_origin(exception, options["handled"], extra)
         user = user if options.get("user") is None else options["user"]
-        key = self.worker.choose_key(
+        key = self._worker.choose_key(
             (lines, _grouping(options, self._deployment), messages), user, may_fold
         )
-        record_id = self.worker.repeat(key, 1)
+        record_id = self._worker.repeat(key, 1)
         if not record_id:
             capture = self._new_capture(message, type(exception).__qualname__, options, exception)
             capture.context = {**origin, **capture.context}
@@ -158,10 +166,10 @@ class Client:
             if place and is_raised_next(exception):
                 capture.held_since = time.monotonic()
             _measure_disk_if_full(capture, messages)
-            record_id = self.worker.put(key, capture)
+            record_id = self._worker.put(key, capture)
         if record_id:
             if line_id := take_line(exception):
-                self.worker.withdraw(line_id)
+                self._worker.withdraw(line_id)
             mark = Mark((record_id, place))
             mark.release, mark.chain = self._release, snapshots
             mark.catches = earlier.catches if earlier else Catches(exception)
@@ -213,6 +221,7 @@ class Client:
 
     def capture_end(self, exception: BaseException) -> Answer | None:
         """Report what ends the program. Returns the answer to wait for, unless it was reported before."""
+        notice_fork()
         if is_listed(exception, self.settings.ignore):  # A supervisor must not report it either.
             self.shown.add(type(exception).__name__, read_message(exception), "", lambda: True)
             return None
@@ -292,7 +301,7 @@ class Client:
         if not self._removed:
             self.log.clear()
             self._begin()
-            self.worker.after_fork()
+            self._worker.after_fork()
 
 
 def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:

@@ -18,6 +18,8 @@ from types import TracebackType
 
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
+from aggregator.client.hosts import uwsgi
+from aggregator.client.hosts.forks import notice_fork
 from aggregator.client.ignored import is_callers_mistake, is_complaint, is_listed
 from aggregator.client.killed_tasks import KilledTasks
 from aggregator.client.log_call import LogCall, find_exception
@@ -146,6 +148,11 @@ class Hooks:
     def _on_end(
         self, kind: type[BaseException], exception: BaseException, traceback: TracebackType | None
     ) -> None:
+        if uwsgi.is_worker():  # uWSGI prints the exception of a request with this hook, and continues.
+            self.capture("main", exception)
+            with self._printing(exception):
+                self._previous["main"](kind, exception, traceback)
+            return
         answer = self.capture_end(exception)
         self._crash = exception if exception is getattr(sys, "last_value", None) else None
         self._previous["main"](kind, exception, traceback)
@@ -255,6 +262,7 @@ class Hooks:
             return
         error: LogLine | None = None
         with contextlib.suppress(Exception):  # the program must be able to log
+            notice_fork()  # A later reset would discard this line together with the lines of the parent.
             line = LogLine(record)
             if record.levelno >= logging.ERROR and not self._is_noise(record, line.text):
                 error = line

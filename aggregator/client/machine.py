@@ -19,6 +19,7 @@ import time
 
 from aggregator.client import cgroup
 from aggregator.client.disks import measure_fullest_disk
+from aggregator.client.hosts.forks import reset_after_fork
 from aggregator.client.packages import find_versions
 
 TYPE_CHECKING = False
@@ -75,7 +76,7 @@ class MachineGauge:
 
 
 GAUGE = MachineGauge()
-os.register_at_fork(after_in_child=GAUGE.clear)  # A forked worker may set its own rank.
+reset_after_fork(GAUGE.clear)  # A forked worker may set its own rank.
 
 
 def add_facts(record: dict[str, Any], capture: Capture) -> None:

@@ -18,7 +18,17 @@ if TYPE_CHECKING:
     Map = dict[str, Any]
 
 # An error outside of these costs nothing here.
-WEB = ("flask", "django", "starlette", "werkzeug", "gunicorn", "uvicorn", "hypercorn", "waitress")
+WEB = (
+    "flask",
+    "django",
+    "starlette",
+    "werkzeug",
+    "gunicorn",
+    "uvicorn",
+    "hypercorn",
+    "waitress",
+    "uwsgi",
+)
 FRAMES = 200  # that are searched
 
 

@@ -11,6 +11,8 @@ import sys
 from itertools import islice
 from traceback import walk_stack
 
+from aggregator.client.hosts import uwsgi
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from traceback import TracebackException
@@ -30,10 +32,12 @@ def is_trial() -> bool:
 
 
 def find_crash() -> BaseException | None:
-    """The exception that has ended the program. Consoles, tests and Tkinter set `last_value` too, and go on."""
+    """The exception that has ended the program. Consoles, tests, Tkinter and uWSGI set `last_value` too."""
     traceback = getattr(sys, "last_traceback", None)
     has_left_main = traceback is not None and traceback.tb_frame.f_back is None
-    return getattr(sys, "last_value", None) if has_left_main and not is_trial() else None
+    if not has_left_main or is_trial() or uwsgi.is_worker():
+        return None
+    return getattr(sys, "last_value", None)
 
 
 def find_printed(summary: TracebackException, file: object, caller: FrameType) -> BaseException | None:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from aggregator.client.capture import Capture
     from aggregator.client.counters import Counters
+    from aggregator.client.handover import WaitBudget
     from aggregator.client.queue import RecordQueue
     from aggregator.client.settings import Settings
     from aggregator.client.worker import Flush
@@ -28,6 +29,9 @@ if TYPE_CHECKING:
 SLICE_SECONDS = 0.02  # how long new errors may wait while the node owes an answer
 LAST_SECONDS = 4.0  # that an ending program waits for the node if the disk takes nothing
 RETRY_SECONDS = 1.0  # between two looks at errors that wait for room, or for the end of a pause
+SPOOL_FILES = (
+    64  # During an outage, a process without a sender thread writes at most this many small files.
+)
 
 
 class Sender:
@@ -44,6 +48,7 @@ class Sender:
         self._flushes: list[Flush] = []
         self._handovers: list[Handover] = []
         self._has_waited_longer = False
+        self._spool_files = 0  # `deliver` has left this many files since the node last took a record.
 
     def is_idle(self) -> bool:
         return not (self._flushes or self._transport.is_connected() or self._outbox.held())
@@ -85,6 +90,39 @@ class Sender:
         self._flushes = [flush for flush in self._flushes if not self._finish(flush, now)]
         if self._handovers:
             self._hand_over(now)
+
+    def deliver(self, requests: Sequence[Flush | Handover], budget: WaitBudget) -> None:
+        """Write all errors to the socket or the spool, in a process that may not call the sender again for days.
+
+        The caller waits only for a new connection or a full window. Only a wait that times out uses up the budget.
+        """
+        began = time.monotonic()
+        seconds = max(0.0, budget.seconds_left(began))
+        if seconds:
+            self._transport.retry_now()
+        self._transport.exchange(began)  # The node may have answered or restarted since the last call.
+        self.step(requests, began)
+        handover = Handover(time.monotonic() + seconds)
+        self.step([handover], time.monotonic())
+        while self._flushes or self._handovers:
+            self.wait_answer()
+            self.step((), time.monotonic())
+        if time.monotonic() >= handover.spool_at:
+            budget.spend(seconds)
+        self._leave_spool()
+
+    def _leave_spool(self) -> None:
+        """Close the spool, because the node reads no file that is locked.
+
+        In a long outage, further errors share one file, which is sent with a later error or when the process ends.
+        """
+        if self._outbox.spool is None:
+            self._spool_files = 0
+            return
+        has_all = not self._outbox.count_in_memory()
+        if has_all and self._spool_files < SPOOL_FILES and is_spool_read(self._settings()):
+            self._spool_files += 1
+            self._transport.close()
 
     def _hand_over(self, now: float) -> None:
         """Let the threads go on if the socket has all records. If the node is slow, the disk takes them."""

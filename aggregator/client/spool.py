@@ -38,6 +38,7 @@ class Spool:
         self._ends = [0]  # where the hello and each record end
         try:
             fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            self._identity = os.fstat(self._fd)
             _let_node_read(self._fd, directory)
             self._write(hello, FILE_BYTES)
             os.rename(hidden, self.path)
@@ -73,8 +74,10 @@ class Spool:
         self.close()
 
     def close(self) -> None:
-        """Leave the file to the node."""
-        os.close(self._fd)
+        """Leave the file to the node. In a forked child, the descriptor may be closed or belong to another file."""
+        with contextlib.suppress(OSError):
+            if os.path.samestat(os.fstat(self._fd), self._identity):
+                os.close(self._fd)
 
     def _write(self, data: bytes, limit: int) -> None:
         """Write all of `data` or nothing, because half a record would end the file for the node."""

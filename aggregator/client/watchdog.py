@@ -10,13 +10,14 @@ A loop whose single steps take longer than all looks may get one name for each s
 
 from __future__ import annotations
 
-import os
 import threading
 from _thread import start_new_thread
 from time import sleep  # If gevent replaces threads later, this function must still fit our thread.
 
 from aggregator.client import api
 from aggregator.client.hang_report import Circumstances, report_stall
+from aggregator.client.hosts import uwsgi
+from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.stacks import Look, Owner, Threads, find_blocking_task, find_owner
 
 TYPE_CHECKING = False
@@ -79,6 +80,10 @@ class Watchdog:
         self._is_running = False
 
     def add(self, block: Block) -> None:
+        """Raises `RuntimeError` if the thread cannot be started."""
+        notice_fork()
+        if uwsgi.is_master():
+            raise RuntimeError("uWSGI's master must run no thread; set lazy-apps to watch this block")
         with self._lock:
             if not self._is_running:
                 start_new_thread(self._run, ())
@@ -165,5 +170,4 @@ def _keep_common(earlier: list[FrameType], current: list[FrameType]) -> list[Fra
 
 
 WATCHDOG = Watchdog()
-if hasattr(os, "register_at_fork"):  # Windows lacks it.
-    os.register_at_fork(after_in_child=WATCHDOG.forget_blocks)
+reset_after_fork(WATCHDOG.forget_blocks)

@@ -2,6 +2,8 @@
 
 The thread starts with the first error and ends when nothing is left to do. If no thread can be started, because the
 interpreter ends, `flush` does the work itself. After a fork the child starts anew, and the parent sends its own errors.
+
+Where uWSGI allows no thread, the caller sends each error itself.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from queue import Empty, SimpleQueue
 from aggregator.client.access import explain_denial
 from aggregator.client.counters import Counters
 from aggregator.client.handover import Handover, WaitBudget, is_daemon_process, is_in_event_loop
+from aggregator.client.hosts import uwsgi
 from aggregator.client.queue import ALONE, RECORDS, FoldedKey, RecordQueue
 from aggregator.client.sender import Sender
 from aggregator.client.sent_users import SentUsers
@@ -206,6 +209,9 @@ class Worker:
         return self._sender is None or self._sender.is_idle()
 
     def _ensure_running(self) -> bool:
+        if uwsgi.forbids_threads():
+            self._run_in_caller()
+            return True
         with self._lock:
             if self._running:
                 return True
@@ -220,15 +226,41 @@ class Worker:
         """Work until nothing is left. In a thread of the program, work until the flush `only` is over."""
         self._thread = threading.get_ident()
         try:
-            if self._sender is None:
-                self._sender = Sender(self._settings, self.counters, self._waiting)
+            sender = self._open_sender()
             while not (only.done.is_set() if only else self._end_if_idle()):
-                requests = self._wait(self._sender.wait_answer())
-                self._sender.step(requests, time.monotonic())
+                requests = self._wait(sender.wait_answer())
+                sender.step(requests, time.monotonic())
         except Exception:  # a bug of ours must not reach the program
             self._restart()
             if only:
                 only.done.set()
+
+    def _run_in_caller(self) -> None:
+        """Send all errors now, because nothing would send a held or folded record later."""
+        with self._lock:
+            if self._running:  # Another caller is sending, and will also take this request.
+                return
+            self._running, self._thread = True, threading.get_ident()
+        try:
+            has_requests = True
+            while has_requests:
+                requests = self._wait(0.0)
+                self._waiting.release()
+                self._open_sender().deliver(requests, self._budget)
+                with self._lock:
+                    has_requests = self._running = not self._requests.empty()
+        except Exception:
+            self._restart()
+        except BaseException:  # A signal handler of the program has raised it.
+            self._restart()
+            raise
+        finally:
+            self._thread = 0
+
+    def _open_sender(self) -> Sender:
+        if self._sender is None:
+            self._sender = Sender(self._settings, self.counters, self._waiting)
+        return self._sender
 
     def _end_if_idle(self) -> bool:
         with self._lock:  # so that nobody adds a record between the look and the end

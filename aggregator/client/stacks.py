@@ -8,7 +8,7 @@ import sys
 import threading
 from _thread import get_ident
 from collections import namedtuple
-from functools import cached_property
+from operator import call
 from types import FrameType
 
 from aggregator.client.awaits import continue_in_tasks, read_task
@@ -69,30 +69,30 @@ def find_blocking_task(common: Look) -> list[FrameType]:
 class Threads:
     """The threads of this process during one tick. Their stacks are read only if somebody asks."""
 
-    @cached_property
-    def _stacks(self) -> dict[int, list[FrameType]]:
-        # In Python 3.11, a garbage collection within `_current_frames` can deadlock (CPython issue 106883).
-        pauses_collector = sys.version_info < (3, 12) and gc.isenabled()
-        if pauses_collector:
-            gc.disable()
-        try:
-            innermost = sys._current_frames()  # pyright: ignore[reportPrivateUsage]
-        finally:
-            if pauses_collector:
-                gc.enable()
-        # Our own frame would form a reference cycle, which would keep the program's frames alive.
-        innermost.pop(get_ident(), None)
-        return {thread: _walk(frame) for thread, frame in innermost.items()}
+    # In Python 3.11, `cached_property` holds a lock, which a forked child would inherit.
+    _cached_stacks: dict[int, list[FrameType]] | None = None
+    _cached_prompt: bool | None = None
 
-    @cached_property
+    @property
+    def _stacks(self) -> dict[int, list[FrameType]]:
+        if self._cached_stacks is None:
+            innermost = _read_current_frames()
+            # Our own frame would form a reference cycle, which would keep the program's frames alive.
+            innermost.pop(get_ident(), None)
+            self._cached_stacks = {thread: _walk(frame) for thread, frame in innermost.items()}
+        return self._cached_stacks
+
+    @property
     def has_debugger_prompt(self) -> bool:
         """Whether any thread waits in a debugger. The other threads may be waiting for that one."""
         if sys.modules.keys().isdisjoint(_DEBUGGERS):
             return False
-        frames = (frame for stack in self._stacks.values() for frame in stack)
-        return any(
-            each.f_code.co_name in _PROMPTS and name_package(each) in _DEBUGGERS for each in frames
-        )
+        if self._cached_prompt is None:
+            frames = (frame for stack in self._stacks.values() for frame in stack)
+            self._cached_prompt = any(
+                each.f_code.co_name in _PROMPTS and name_package(each) in _DEBUGGERS for each in frames
+            )
+        return self._cached_prompt
 
     def has_ended(self, owner: Owner) -> bool:
         """Whether the owner has ended without leaving its block, as it does if it abandons a generator."""
@@ -124,6 +124,19 @@ class Threads:
             if name_package(stack[0]) != "aggregator"
         ]
         return [(name, stack) for name, stack in (*tasks, *threads) if stack and stack[0] not in frames]
+
+
+def _read_current_frames() -> dict[int, FrameType]:
+    """In Python 3.11, a garbage collection within `_current_frames` can deadlock (CPython issue 106883)."""
+    read = sys._current_frames  # pyright: ignore[reportPrivateUsage]
+    if sys.version_info >= (3, 12) or not gc.isenabled():
+        return read()
+    steps: tuple[Any, ...] = gc.disable, read, gc.enable
+    try:
+        # No bytecode runs between these calls, so no thread can fork a child whose collector stays disabled.
+        return list(map(call, steps))[1]
+    finally:
+        gc.enable()
 
 
 def _find_thread(thread_id: int) -> threading.Thread | None:

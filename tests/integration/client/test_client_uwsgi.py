@@ -1,0 +1,78 @@
+"""Debian's uWSGI forks without Python's hooks, and runs threads only with `enable-threads`."""
+
+import fcntl
+import signal
+
+import pytest
+
+from aggregator.client.sender import SPOOL_FILES
+from tests.integration.client.reports import count
+from tests.integration.client.servers import Server
+from tests.integration.fake_node import FakeNode, read_spool
+from tests.needs import needs_uwsgi
+
+pytestmark = [needs_uwsgi, pytest.mark.long]
+
+APP = """
+import logging, os, aggregator
+aggregator.install("shop")
+from aggregator.client import handover
+handover.ONCE_SECONDS = handover.MINUTE_SECONDS = 60  # On a busy machine, errors would go to the spool.
+
+with aggregator.expect_progress("1m"):
+    logging.error("the cache is cold")
+    for _ in range({repeats}):
+        aggregator.report("no flour")
+    print("threads of the master:", len(os.listdir("/proc/self/task")), flush=True)
+
+def application(environ, start_response):
+    logging.warning("looking for the price")
+    try:
+        dict()["price"]
+    except KeyError:
+        if environ["PATH_INFO"] == "/logged":
+            logging.exception("no price list")
+        raise
+"""
+
+
+def serve(folder, *options, repeats=0):
+    (folder / "shop.py").write_text(APP.format(repeats=repeats))
+    command = "uwsgi_python3 --http-socket web.sock --module shop --master --processes 2"
+    return Server(folder, *command.split(), *options)
+
+
+def read_unlocked_spool(folder):
+    records = []
+    for path in (folder / "spool").glob("*.spool"):
+        with path.open("rb") as file:
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                continue
+        records += read_spool(path)[1]
+    return records
+
+
+@pytest.mark.parametrize("options", [(), ("--threads", "2")])
+def test_errors_of_master_and_workers_arrive_once_while_the_server_is_idle(tmp_path, options):
+    expected = {"the cache is cold": 1, "KeyError": 6}
+    with FakeNode(tmp_path / "ingest.sock") as node, serve(tmp_path, *options) as server:
+        for path in ["/", "/logged"] * 3:
+            server.get(path)
+        server.wait(lambda: count(node.records) == expected)
+        server.stop(signal.SIGINT)
+    assert count(node.records) == expected
+    assert "threads of the master: 1\n" in server.read_log()
+    assert "uWSGI's master must run no thread" in server.read_log()
+    for record in (each for each in node.records if each["type"] == "KeyError"):
+        assert not record.get("ended")
+        assert record["context"]["request"]["method"] == "GET"
+        assert record["logs"][0].endswith("looking for the price")
+
+
+def test_process_without_threads_leaves_a_bounded_number_of_spool_files_to_the_node(tmp_path):
+    with serve(tmp_path, repeats=200) as server:
+        server.wait(lambda: "spawned uWSGI worker 2" in server.read_log())
+        assert len(read_unlocked_spool(tmp_path)) == SPOOL_FILES
+        assert len(list((tmp_path / "spool").iterdir())) == SPOOL_FILES + 1

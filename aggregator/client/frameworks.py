@@ -42,6 +42,8 @@ class Frameworks:
             "starlette.middleware.errors": self._hook_failures_of_starlette,
             "celery.signals": self._hook_celery,
             "celery.worker.request": lambda module: hooks.killed_tasks.hook(module),
+            "celery.worker.consumer.consumer": lambda module: hooks.killed_tasks.hook_consumer(module),
+            "rq.worker": lambda module: hooks.killed_tasks.hook_rq(module),
             "hydra._internal.utils": self._hook_hydra,
             "django.core.management.base": self._hook_django_commands,
             "rich.traceback": self._hook_rich,  # Streamlit draws its exceptions with it.
@@ -57,6 +59,9 @@ class Frameworks:
             "concurrent.futures.thread": share_with_pools,
             "threading": separate_threads,
         }
+
+    def add(self, module: str, hook: Callable[[Any], None]) -> None:
+        self._waiting[module] = hook
 
     def set(self) -> None:
         for name in list(self._waiting):

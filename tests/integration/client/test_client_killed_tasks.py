@@ -1,4 +1,4 @@
-"""A real Celery worker loses the processes of its tasks."""
+"""Real workers of Celery and RQ lose the processes of their tasks, or get tasks that they do not know."""
 
 from collections import Counter
 
@@ -39,6 +39,9 @@ def stop_after_all(task_id, **_):
 
 if os.environ["QUIET"]:
     celery.signals.setup_logging.connect(lambda **_: logging.disable(), weak=False)
+for name in ("mill.bake", "mill.bake", "mill.knead"):
+    app.send_task(name, ["Marta Quill"])
+    time.sleep(0.002)
 for task in (sift, grind, grind, soak):
     task.delay(sack=70413)
     time.sleep(0.002)  # The broker sorts its files by their millisecond.
@@ -48,12 +51,15 @@ app.worker_main(["worker", "-c1", "--without-mingle", "--without-gossip"])
 
 @pytest.mark.long
 @pytest.mark.parametrize("quiet", ["", "yes"])
-def test_each_kill_of_a_celery_task_is_one_error_that_names_the_task(tmp_path, quiet):
+def test_each_killed_or_unknown_celery_task_is_one_error_that_names_the_task(tmp_path, quiet):
     counts = Counter()
     for record in report(tmp_path, WORKER, QUIET=quiet):
         counts[sign_fields(**record).title] += record["count"]
-        assert record["log_fields"] == {"kwargs.sack": "70413"}
+        assert "Quill" not in str(record)
+        assert record["type"] == "NotRegistered" or record["log_fields"] == {"kwargs.sack": "70413"}
     assert counts == {
+        "NotRegistered: the worker does not know the task mill.bake": 2,
+        "NotRegistered: the worker does not know the task mill.knead": 1,
         "WorkerLostError: mill.grind ended with signal 9 (SIGKILL)": 2,
         "WorkerLostError: mill.sift ended with signal 9 (SIGKILL)": 1,
         "TimeLimitExceeded: mill.soak was killed at its time limit": 1,
@@ -67,3 +73,28 @@ def test_death_of_a_process_without_a_task_is_still_an_error(tmp_path):
         log.error("Process %r pid:%r exited with %r", "ForkPoolWorker-1", 81, "signal 9 (SIGKILL)")
     """
     assert len(report(tmp_path, code)) == 1
+
+
+@pytest.mark.long
+def test_each_killed_rq_job_is_one_error_that_names_its_function(tmp_path):
+    (tmp_path / "mill.py").write_text(
+        "import os\ndef grind(number): os.kill(os.getpid(), number)\nsift = grind"
+    )
+    code = """
+        import fakeredis, rq
+        queue = rq.Queue(connection=fakeredis.FakeStrictRedis())
+        queue.enqueue("mill.grind", 9)
+        queue.enqueue("mill.grind", 9, description="Grind for Marta Quill")
+        queue.enqueue("mill.sift", 9)
+        queue.enqueue("mill.sift", 0)
+        queue.enqueue("os._exit", 3)
+        rq.Worker([queue], connection=queue.connection).work(burst=True)
+    """
+    counts = Counter()
+    for record in report(tmp_path, code):
+        counts[sign_fields(**record).title] += record["count"]
+    assert counts == {
+        "WorkerLostError: mill.grind ended with signal 9 (SIGKILL)": 2,
+        "WorkerLostError: mill.sift ended with signal 9 (SIGKILL)": 1,
+        "WorkerLostError: os._exit ended with exit code 3": 1,
+    }

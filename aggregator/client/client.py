@@ -64,7 +64,7 @@ class Client:
         self._deployment = ""
         self.log = Logs(settings.log_lines)
         self._worker = Worker(lambda: self.settings)
-        self._hooks = Hooks(self)
+        self.hooks = Hooks(self)
         self._removed = False
         self._begin()
         atexit.register(self._end_program)
@@ -92,7 +92,7 @@ class Client:
         self._deployment = repr((settings.service, settings.release, settings.environment))
         self.log.length = settings.log_lines
         name_own_code(settings.own_code)
-        self._hooks.set(settings.hooks)
+        self.hooks.set(settings.hooks)
 
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
         """See `api.capture`. `explicit`: the program asks for it, and not a hook.
@@ -269,7 +269,7 @@ class Client:
 
     def remove(self) -> None:
         """Remove the hooks, and hand over what is held."""
-        self._hooks.set(frozenset())
+        self.hooks.set(frozenset())
         self._at_exit()
         self._removed = True
         atexit.unregister(self._end_program)
@@ -277,7 +277,7 @@ class Client:
             os._exit = self._exit
 
     def _end_program(self) -> None:
-        answer = self._hooks.capture_crash()
+        answer = self.hooks.capture_crash()
         self._at_exit()
         if answer and answer.accepted:
             self.print_notice(answer)

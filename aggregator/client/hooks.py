@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+import re
 import select
 import sys
 import threading
@@ -127,6 +128,18 @@ class Hooks:
         self._logged = LoggedMessage()
         self._uvicorn_failed = float("-inf")  # when uvicorn last logged an error, in monotonic seconds
         self._crash: BaseException | None = None  # a hook has seen it
+        self._skipped_lines: dict[str, str] = {}  # Each logger has one regular expression.
+
+    def hook_on_import(self, module: str, hook: Callable[[Any], None]) -> None:
+        """Call `hook` with this module once the program has imported it. Use this method before `set`."""
+        self._frameworks.add(module, hook)
+
+    def skip_lines(self, logger: str, pattern: str) -> None:
+        """Do not report the lines that begin with `pattern`, because another hook reports their failure."""
+        self._skipped_lines[logger] = pattern
+
+    def is_set(self, hook: str) -> bool:
+        return hook in self._wanted
 
     def set(self, wanted: frozenset[str]) -> None:
         """Set the hooks `wanted`, and remove all others. A hook that somebody has replaced is left alone."""
@@ -283,6 +296,8 @@ class Hooks:
             before, self._uvicorn_failed = self._uvicorn_failed, time.monotonic()
             if text in UVICORN_SUMMARIES and self._uvicorn_failed - before < SUMMARY_SECONDS:
                 return True
+        if record.name in self._skipped_lines and re.match(self._skipped_lines[record.name], text):
+            return True
         if self.killed_tasks.take(record):
             return True
         return _is_repeated(record) or is_complaint(record.name, text, vars(record))

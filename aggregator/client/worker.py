@@ -18,7 +18,13 @@ from queue import Empty, SimpleQueue
 
 from aggregator.client.access import explain_denial
 from aggregator.client.counters import Counters
-from aggregator.client.handover import Handover, WaitBudget, is_daemon_process, is_in_event_loop
+from aggregator.client.handover import (
+    ONCE_SECONDS,
+    Handover,
+    WaitBudget,
+    is_daemon_process,
+    is_in_event_loop,
+)
 from aggregator.client.hosts import uwsgi
 from aggregator.client.queue import ALONE, RECORDS, FoldedKey, RecordQueue
 from aggregator.client.sender import Sender
@@ -161,13 +167,21 @@ class Worker:
         seconds = self._budget.seconds_left(began)
         if seconds <= 0 or self._thread == threading.get_ident() or is_in_event_loop():
             return
-        handover = Handover(began + seconds / 2)
+        self._wait_for_handover(seconds)
+        self._budget.spend(time.monotonic() - began)
+
+    def send_now(self, seconds: float) -> None:
+        """Wait until the socket or the spool has all errors, whatever the budget, because SIGKILL is imminent."""
+        self.release()
+        self._wait_for_handover(seconds)
+
+    def _wait_for_handover(self, seconds: float) -> None:
+        handover = Handover(time.monotonic() + min(seconds, ONCE_SECONDS) / 2)
         with self._lock:
             if not self._running:
                 return
             self._requests.put(handover)
         handover.done.wait(seconds)
-        self._budget.spend(time.monotonic() - began)
 
     def flush(self, seconds: float, closing: bool = False) -> bool:
         """See `api.flush`. `closing`: the program ends, so the node gets the spool."""

@@ -9,6 +9,7 @@ from importlib import import_module
 
 from aggregator.client.client import Client
 from aggregator.client.connection import choose_codec
+from aggregator.client.hosts.gunicorn import Gunicorn
 from aggregator.client.settings import Settings
 
 # `aggregator` imports these modules when the program first uses `expect_progress` or `watch`.
@@ -29,4 +30,6 @@ def start_client(settings: Settings) -> Client:
         with contextlib.suppress(ImportError):  # A frozen program may omit a module that it never uses.
             import_module(name)
     choose_codec()
-    return Client(settings)
+    client = Client(settings)
+    client.hooks.hook_on_import("gunicorn.arbiter", Gunicorn(client).hook)
+    return client

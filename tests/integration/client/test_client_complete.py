@@ -18,10 +18,9 @@ sys.meta_path.insert(0, Finder)
 # The file begins with a byte order mark, so reading its lines needs another codec.
 PROGRAM = """\ufeff
 import logging, os, sys, threading, time, aggregator
+sys.excepthook = lambda *_: None  # Python itself imports modules to print a traceback.
 aggregator.install("shop", with_variables=True)
-sys.stderr = None  # Python itself imports modules to print a traceback.
 logging.root.addHandler(logging.NullHandler())
-sys.modules["aggregator.client.api"].installed()._hooks._previous["main"] = lambda *_: None
 {after_install}
 
 @aggregator.scope(parcel=7)
@@ -73,7 +72,7 @@ def test_no_report_hang_flush_fork_or_exit_imports_a_module(tmp_path, options):
 def test_program_whose_library_was_deleted_still_fills_the_spool(tmp_path):
     (tmp_path / "aggregator").symlink_to(ROOT / "aggregator")
     delete = "os.unlink(os.path.dirname(aggregator.__file__))"
-    done = run(tmp_path, PROGRAM.format(after_install=delete + IMPORT_HOOK))
+    done = run(tmp_path, PROGRAM.format(after_install=delete + IMPORT_HOOK), patient=False)
     assert done.stdout == ""
     records = [each for path in (tmp_path / "spool").iterdir() for each in read_spool(path)[1]]
     assert count(records) == EXPECTED

@@ -111,6 +111,13 @@ def started(code: str, before: str = "pass") -> float:
     return statistics.median(once() for _ in range(RUNS))
 
 
+def compare_start() -> dict[str, float]:
+    """Measure the start of both libraries in a new interpreter, including their imports."""
+    sentry = "import sentry_sdk; sentry_sdk.init('http://key@127.0.0.1:9/1', auto_enabling_integrations=False)"
+    ours, theirs = started("import aggregator; aggregator.install()"), started(sentry)
+    return {"install()": ours, "sentry_sdk.init()": theirs, "ratio": ours / theirs}
+
+
 def main() -> None:
     result: dict[str, Any] = {
         "frames": len(walk(failing(FRAMES))),
@@ -131,6 +138,7 @@ def main() -> None:
         BASE: started(BASE),
         "install() beyond that": started("import aggregator; aggregator.install()", BASE),
     }
+    result["start_ms"] = compare_start()
     json.dump(result, sys.stdout, indent=2)
     print()
 

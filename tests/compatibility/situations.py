@@ -189,10 +189,56 @@ OWN_BUGS = (
         places=("nightly.import_feed",),
     ),
 )
+GUNICORN = "-m gunicorn -b 127.0.0.1:{port} -c gunicorn_settings.py"
+UWSGI = (
+    "-c 'import pyuwsgi; pyuwsgi.run()' --http-socket 127.0.0.1:{port} --master --processes 2 --die-on-term"
+    " --harakiri 5 --module"
+)
+SYNC, UNDER_UWSGI = f"{GUNICORN} dying_app:app", f"{UWSGI} dying_app:app"
+FAILURE, HANG, LOST = ("LookupError",), ("Hang",), ("WorkerLostError",)
+SERVERS = (
+    Situation("gunicorn: an exception", SYNC, requests=ORDER, types=FAILURE),
+    Situation(
+        "gunicorn: a timeout", SYNC, requests=("/export",), types=HANG, places=("dying_app.export",)
+    ),
+    Situation(
+        "gunicorn: a timeout of uvicorn's worker",
+        f"{GUNICORN} -k uvicorn.workers.UvicornWorker dying_app:asgi",
+        requests=("/export",),
+        types=HANG,
+    ),
+    Situation("gunicorn: a kill", SYNC, requests=("/die/SIGKILL",), types=LOST),
+    Situation("gunicorn: a segfault", SYNC, requests=("/die/SIGSEGV",), types=LOST),
+    Situation("gunicorn: a reload", SYNC, errors=0, requests=("/reload", "/")),
+    Situation(
+        "gunicorn: `max_requests` and a stop", f"{SYNC} --max-requests 2", errors=0, requests=("/",) * 4
+    ),
+    Situation("uWSGI: an exception", UNDER_UWSGI, requests=ORDER, types=FAILURE),
+    Situation(
+        "uWSGI: an exception without a framework", f"{UWSGI} wsgi_app:app", requests=ORDER, types=FAILURE
+    ),
+    Situation(
+        "uWSGI: a timeout within `expect_progress`",
+        UNDER_UWSGI,
+        requests=("/watched",),
+        types=HANG,
+        note="sentry-sdk has no such block. Without it, neither library sees the timeout.",
+    ),
+    Situation(
+        "uWSGI: an exception after two kills",
+        UNDER_UWSGI,
+        requests=("/die/SIGKILL", "/die/SIGKILL", *ORDER),
+        types=FAILURE,
+        note="Neither library sees the kills, which only uWSGI's log shows.",
+    ),
+    Situation("uWSGI: a reload", UNDER_UWSGI, errors=0, requests=("/reload", "/")),
+    Situation("uWSGI: a stop", UNDER_UWSGI, errors=0, requests=("/",)),
+)
 SECTIONS = {
     "Programs": PLAIN,
     "Logs": LOGS,
     "Web applications": WEB,
+    "Servers that end their workers": SERVERS,
     "Background tasks": TASKS,
     "Workers": WORKERS,
     "Only the program's own bugs": OWN_BUGS,

@@ -1,0 +1,3 @@
+import reporter
+
+timeout = 8

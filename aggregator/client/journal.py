@@ -13,11 +13,10 @@ if TYPE_CHECKING:
 SOCKET = "/run/systemd/journal/socket"
 FIELDS = "MESSAGE,PRIORITY,_PID,_COMM,_SYSTEMD_UNIT,_SYSTEMD_USER_UNIT,AGGREGATOR_STATUS"
 COMMAND = ("journalctl", "--no-pager", "--all", "--output=json", f"--output-fields={FIELDS}")
+_ENTRY_FIELDS = "lines unit process time priority reported position boot"
 
 
-class Entry(
-    namedtuple("Entry", "lines unit process time priority reported position boot", defaults=("", ""))
-):  # pyright: ignore[reportUntypedNamedTuple]
+class Entry(namedtuple("Entry", _ENTRY_FIELDS, defaults=("", ""))):  # pyright: ignore[reportUntypedNamedTuple]
     __slots__ = ()
     lines: list[str]
     unit: str

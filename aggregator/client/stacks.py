@@ -134,7 +134,8 @@ def _read_current_frames() -> dict[int, FrameType]:
     steps: tuple[Any, ...] = gc.disable, read, gc.enable
     try:
         # No bytecode runs between these calls, so no thread can fork a child whose collector stays disabled.
-        return list(map(call, steps))[1]
+        results: list[Any] = list(map(call, steps))
+        return results[1]
     finally:
         gc.enable()
 

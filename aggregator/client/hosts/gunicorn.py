@@ -95,7 +95,7 @@ class Gunicorn:
         """A worker that waits for a broken disk or GPU can survive SIGKILL, which the master then repeats."""
         worker = master.WORKERS[pid]
         if number == signal.SIGKILL and worker.aborted:
-            first_kill = vars(worker).setdefault("_aggregator_first_kill", time.monotonic())
+            first_kill = worker.__dict__.setdefault("_aggregator_first_kill", time.monotonic())
             if time.monotonic() > first_kill + _SEND_SECONDS and not _is_reported(worker):
                 self._report_timeout(worker)
 
@@ -134,7 +134,7 @@ class Gunicorn:
 
 def _mark_reported(worker: Any) -> None:
     """A worker has no shared byte if its master had not called `install()` before the fork."""
-    vars(worker).setdefault(_FLAG, bytearray(1))[0] = 1
+    worker.__dict__.setdefault(_FLAG, bytearray(1))[0] = 1
 
 
 def _is_reported(worker: Any) -> bool:

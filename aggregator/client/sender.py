@@ -94,7 +94,7 @@ class Sender:
     def deliver(self, requests: Sequence[Flush | Handover], budget: WaitBudget) -> None:
         """Write all errors to the socket or the spool, in a process that may not call the sender again for days.
 
-        The caller waits only for a new connection or a full window. Only a wait that times out uses up the budget.
+        The caller waits only for a new connection or a backlog. Only a wait that times out uses up the budget.
         """
         began = time.monotonic()
         seconds = max(0.0, budget.seconds_left(began))
@@ -104,12 +104,18 @@ class Sender:
         self.step(requests, began)
         handover = Handover(time.monotonic() + seconds)
         self.step([handover], time.monotonic())
-        while self._flushes or self._handovers:
+        while self._flushes or self._handovers or self._is_catching_up(handover.spool_at):
             self.wait_answer()
             self.step((), time.monotonic())
         if time.monotonic() >= handover.spool_at:
             budget.spend(seconds)
         self._leave_spool()
+
+    def _is_catching_up(self, deadline: float) -> bool:
+        """Whether the node has returned after an outage, and there is still time to send it the spool."""
+        return (
+            bool(self._outbox.spool) and self._transport.is_connected() and time.monotonic() < deadline
+        )
 
     def _leave_spool(self) -> None:
         """Close the spool, because the node reads no file that is locked.

@@ -21,11 +21,11 @@ handover.ONCE_SECONDS = handover.MINUTE_SECONDS = 60  # On a busy machine, error
 
 with aggregator.expect_progress("1m"):
     logging.error("the cache is cold")
-    for _ in range({repeats}):
-        aggregator.report("no flour")
     print("threads of the master:", len(os.listdir("/proc/self/task")), flush=True)
 
 def application(environ, start_response):
+    for _ in range(int(environ["QUERY_STRING"] or 0)):
+        aggregator.report("no flour")
     logging.warning("looking for the price")
     try:
         dict()["price"]
@@ -36,8 +36,8 @@ def application(environ, start_response):
 """
 
 
-def serve(folder, *options, repeats=0):
-    (folder / "shop.py").write_text(APP.format(repeats=repeats))
+def serve(folder, *options):
+    (folder / "shop.py").write_text(APP)
     command = "uwsgi_python3 --http-socket web.sock --module shop --master --processes 2"
     return Server(folder, *command.split(), *options)
 
@@ -71,8 +71,10 @@ def test_errors_of_master_and_workers_arrive_once_while_the_server_is_idle(tmp_p
         assert record["logs"][0].endswith("looking for the price")
 
 
-def test_process_without_threads_leaves_a_bounded_number_of_spool_files_to_the_node(tmp_path):
-    with serve(tmp_path, repeats=200) as server:
-        server.wait(lambda: "spawned uWSGI worker 2" in server.read_log())
-        assert len(read_unlocked_spool(tmp_path)) == SPOOL_FILES
-        assert len(list((tmp_path / "spool").iterdir())) == SPOOL_FILES + 1
+def test_worker_without_threads_writes_few_spool_files_and_sends_the_rest_after_the_outage(tmp_path):
+    with serve(tmp_path, "--processes", "1") as server:
+        server.get("/?300")
+        assert count(read_unlocked_spool(tmp_path)) == {"the cache is cold": 1, "no flour": SPOOL_FILES}
+        with FakeNode(tmp_path / "ingest.sock") as node:
+            server.get("/")
+            server.wait(lambda: count(node.records) == {"no flour": 300 - SPOOL_FILES, "KeyError": 2})

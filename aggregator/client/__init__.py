@@ -14,11 +14,13 @@ It never raises into the program, waits only within a small budget, uses bounded
         ▼
     the ingest socket of the node
 
-Running programs load these files after an upgrade, so they never move. Each topic begins with its first file:
+`install()` loads all that the library needs. But `exec`, and running programs of releases up to 0.13.1, load some of
+these files after an upgrade, so the files never move. Each topic begins with its first file:
 
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored,
   killed_tasks
+- the start, forks and servers: the folder hosts
 - from exception to record: capture, own_code, log_fields, queue, build
 - storms: storm, confirmations, likeness, sent_users
 - facts about the machine and the packages: machine, disks, packages

@@ -1,8 +1,8 @@
 """GitHub as this node can use it: its token, its requests, and the repositories in which it can file.
 
-The token is looked for at the start and at each reload. A new one counts for everything that begins from then on. A run
-of filing that is under way ends with the old one, because its claims name that login. If the token is the same, the
-node keeps obeying the rate limits that GitHub has named.
+The node looks for the token at the start, at each reload, and while GitHub refuses it. A new token counts for
+everything that begins from then on. A run of filing that is under way ends with the old token, because its claims name
+that login. If the token is the same, the node keeps obeying the rate limits that GitHub has named.
 
 A node does not ask GitHub in advance whether it may file. If a run fails because of the token or the repository, the
 node stands back for a while, so that the next candidate files.
@@ -37,6 +37,8 @@ from node.github.token import App, GitHubToken, TokenError, TokenKind, find_toke
 log = structlog.get_logger("github")
 
 T = TypeVar("T")
+
+RENEWAL_SECONDS = 60.0  # While GitHub refuses the token, the node looks for a new one this often.
 
 # An address below the repository that needs the permission to write.
 # GitHub checks this permission only for a valid request. No commit refers to the tree, so nobody sees it.
@@ -215,8 +217,10 @@ class GitHubAccess:
         self.troubles = Troubles()
         self.refusals = Refusals()
         self._clock = clock
+        self._client: GitHubClient | None = None
         self._client_key: object = None  # token, address and pace of the present client
         self._reloading = trio.Lock()
+        self._next_renewal = 0.0  # elapsed time
 
     @property
     def token_source(self) -> str:
@@ -231,23 +235,50 @@ class GitHubAccess:
         except TokenError as error:
             log.error("cannot use the GitHub token", reason=str(error))
             token, self.token_trouble = None, str(error)
+        return self._use_token(token)
+
+    async def renew_token(self) -> bool:
+        """If GitHub has refused the token, look for a new one. Returns whether a new token is used from now on.
+
+        The refused token stays if there is no other, so that the node keeps looking while somebody replaces it.
+        """
+        is_refused = self._client is not None and self._client.is_refused
+        if not is_refused or self._clock.elapsed() < self._next_renewal:
+            return False
+        self._next_renewal = self._clock.elapsed() + RENEWAL_SECONDS
+        async with self._reloading:
+            config = self.settings.config
+            try:
+                token = await find_token(self.settings.environment, _app(config), _host(config))
+            except TokenError as error:
+                log.error("cannot use the GitHub token", reason=str(error))
+                return False
+            if token is None or not self._use_token(token):
+                return False
+            self.troubles.clear()
+        log.info("found a new GitHub token", source=self.token_source)
+        return True
+
+    def _use_token(self, token: GitHubToken | None) -> bool:
+        """Returns whether the client was replaced."""
+        config = self.settings.config
         client_key = (token, config.github.api_url, config.github.write_interval)
         if client_key == self._client_key:
             return False
-        former = self.github
+        former = self._client
         if former:
-            former.client.close()  # a run that is under way opens another connection
+            former.close()  # a run that is under way opens another connection
         self._client_key = client_key
         self.token = token
         self.login = ""
         self.refusals = Refusals()
-        self.github = None
+        self.github = self._client = None
         if token:
-            client = GitHubClient(
+            client = self._client = GitHubClient(
                 token, self._clock, config.github.api_url, config.github.write_interval, self.statistics
             )
             if former:
-                client.share_limits(former.client)
+                client.share_limits(former)
             self.github = GitHub(
                 client,
                 self._clock,

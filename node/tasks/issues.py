@@ -235,6 +235,7 @@ class IssueService:
             return outcomes
 
     async def _prepare(self) -> None:
+        await self.github.renew_token()
         for prepare in self._preparations:
             await prepare()
         await self.resolutions.obey()
@@ -386,7 +387,7 @@ class IssueService:
         return done
 
     async def _wait_until(self, moment: float, interval: float) -> None:
-        """Sleep until `moment`, until `interval` is shortened, or until this node takes over from another one.
+        """Sleep until `moment`, or until `interval` is shortened, the token is renewed, or this node takes over.
 
         The steps are short, so a clock that is set is noticed. If it is set back, this waits no longer.
         """
@@ -397,6 +398,9 @@ class IssueService:
             with trio.move_on_after(min(left + AFTER_TICK, pulse)):
                 await self._hurry.wait()
                 self._hurry = trio.Event()
+                return
+            # A run that is still failing with the old token would make this node stand back again.
+            if not self._bundling.locked() and await self.github.renew_token():
                 return
             with contextlib.suppress(StoreError):  # the next tick reports it
                 await self.outages.cover_new_errors()

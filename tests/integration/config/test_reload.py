@@ -14,7 +14,7 @@ from node.clock import SystemClock
 from node.config import ConfigError, load
 from node.config.live import LiveSettings
 from node.github.access import GitHub, GitHubAccess
-from tests.integration.github_world import SHOP, World, github_world
+from tests.integration.github_world import SHOP, LaterClock, World, github_world
 
 REVOKED = "ghp_" + "r" * 36
 
@@ -35,9 +35,9 @@ class Place:
 
 
 @asynccontextmanager
-async def access_of(place: Place) -> AsyncGenerator[GitHubAccess]:
+async def access_of(place: Place, clock: SystemClock | None = None) -> AsyncGenerator[GitHubAccess]:
     access = GitHubAccess(
-        LiveSettings(load(place.config, place.environment), place.environment), SystemClock()
+        LiveSettings(load(place.config, place.environment), place.environment), clock or SystemClock()
     )
     await access.find_token()
     yield access
@@ -63,6 +63,26 @@ async def test_a_new_token_is_used_at_once(tmp_path: Path) -> None:
             place.token.unlink()
             assert await access.reload() == ([], True)
             assert await access.check_token() is Reason.NO_TOKEN
+
+
+@pytest.mark.long
+async def test_a_refused_token_is_read_again_at_most_once_a_minute(tmp_path: Path) -> None:
+    async with github_world() as world:
+        place, clock = Place(tmp_path, world), LaterClock()
+        place.token.write_text(REVOKED)
+        async with access_of(place, clock) as access:
+            place.token.write_text(world.standin.token)
+            assert not await access.renew_token()  # GitHub has not refused the first token yet.
+            assert await access.check_token() is Reason.BAD_CREDENTIALS
+            for useless in (REVOKED, "", "half a token"):
+                clock.ahead += 60
+                place.token.write_text(useless)
+                assert not await access.renew_token()
+            place.token.write_text(world.standin.token)
+            assert not await access.renew_token()
+            clock.ahead += 60
+            assert await access.renew_token()
+            assert await access.check_token() is None
 
 
 @pytest.mark.long

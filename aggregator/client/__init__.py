@@ -21,6 +21,7 @@ these files after an upgrade, so the files never move. Each topic begins with it
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored,
   killed_tasks
 - the start, forks and servers: the folder hosts
+- who wrote a log line: the folder `authors`
 - from exception to record: capture, own_code, log_fields, queue, build
 - storms: storm, confirmations, likeness, sent_users
 - facts about the machine and the packages: machine, disks, packages

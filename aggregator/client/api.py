@@ -11,6 +11,7 @@ import functools
 import os
 import sys
 
+from aggregator.client.authors.formats import note_installer
 from aggregator.client.logs import Scope
 from aggregator.client.settings import NO, Settings, read_word
 
@@ -100,6 +101,7 @@ def install(
 
             _client = start_client(settings)
         _client.configure(settings)
+        note_installer(install)
     except Exception as error:  # the program must start without us
         sys.stderr.write(
             f"error-aggregator: install() failed, so nothing is reported: {type(error).__name__}: {error}\n"

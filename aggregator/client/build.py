@@ -64,6 +64,7 @@ class Builder:
         self._redact_line = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.LOG_LINE_CHARS))
         self._snippet = lru_cache(SNIPPETS_KNOWN)(self._read_snippet)
         self._redact_name = lru_cache(NAMES_KNOWN)(partial(self._redact, chars=limits.NAME_CHARS))
+        self._redact_format = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.NAME_CHARS))
         self._thread_context = lru_cache(NAMES_KNOWN)(self._describe_thread)
         self._read_environment()
         self._process = redact_context(describe_process(settings), self._home, self._secrets)
@@ -103,7 +104,20 @@ class Builder:
         }
         record = {name: value for name, value in fields.items() if value}
         record["message"] = self.redact_message(capture.message)
-        return record
+        return record | self._describe_formats(capture)
+
+    def _describe_formats(self, capture: Capture) -> Map:
+        """Mark what dependencies have logged. A program that has been running since 0.13.1 lacks these attributes."""
+        fields: Map = {}
+        for name in ("message_format", "logged_format"):
+            if (format := getattr(capture, name, None)) is not None:
+                fields[name] = self._redact_format(format)
+        lines: Sequence[Any] = capture.logs[-limits.LOG_LINES :]
+        if lines and hasattr(lines[0], "template"):
+            fields["log_formats"] = [
+                line.template and self._redact_format(line.template) for line in lines
+            ]
+        return fields
 
     def redact_message(self, message: str) -> str:
         return self._redact(message, limits.MESSAGE_CHARS)
@@ -215,7 +229,13 @@ class Builder:
         # Another thread may remove a variable meanwhile.
         secrets = find_secret_values({name: os.environ.get(name, "") for name in os.environ})
         self._variables, self._secrets, self._home = copy, secrets, home()
-        for cache in (self._redact_line, self._redact_name, self._snippet, self._thread_context):
+        for cache in (
+            self._redact_line,
+            self._redact_name,
+            self._redact_format,
+            self._snippet,
+            self._thread_context,
+        ):
             cache.cache_clear()
 
     def _redact(self, text: str, chars: int) -> str:

@@ -65,9 +65,10 @@ def find_caller() -> FrameType:
 class LogLine:
     """A line of the program's log."""
 
-    __slots__ = ("level", "logger", "sent", "text", "time")
+    __slots__ = ("level", "logger", "sent", "template", "text", "time")
 
-    def __init__(self, record: logging.LogRecord) -> None:
+    def __init__(self, record: logging.LogRecord, template: str | None = None) -> None:
+        self.template = template  # A line has a format string only if a dependency wrote it.
         self.time = record.created  # Unix seconds
         self.level = record.levelname
         self.logger = record.name
@@ -242,9 +243,11 @@ class Capture:
         "is_from_elsewhere",
         "log_bytes",
         "log_fields",
+        "logged_format",
         "logs",
         "machine_facts",
         "message",
+        "message_format",
         "place",
         "release",
         "service",
@@ -269,6 +272,9 @@ class Capture:
         self.logs: Sequence[LogLine | str] = ()
         self.log_bytes = 0  # the size of the lines that the previous record does not have
         self.log_fields: Mapping[str, str] = NO_VARIABLES
+        # If a dependency has logged the error, one of these two is the format string of its call.
+        self.logged_format: str | None = None
+        self.message_format: str | None = None
         self.machine_facts: Mapping[str, str] = NO_VARIABLES  # what could not wait for the sender thread
         self.context: Mapping[str, object] = {}
         self.severity: str | None = None

@@ -106,7 +106,14 @@ def _shorten(record: Map) -> Map:
         exceptions.append({**exception, "frames": frames})
     messages = [message[:500] for message in record.get("messages", [])]
     logs = [line[:500] for line in record.get("logs", [])[-SHORT:]]
-    return {**record, "exceptions": exceptions, "messages": messages, "logs": logs}
+    formats = record.get("log_formats", [])[-SHORT:]
+    return {
+        **record,
+        "exceptions": exceptions,
+        "messages": messages,
+        "logs": logs,
+        "log_formats": formats,
+    }
 
 
 def _keep_first_exception(record: Map) -> Map:
@@ -116,6 +123,7 @@ def _keep_first_exception(record: Map) -> Map:
         "exceptions": record["exceptions"][:1],
         "messages": [],
         "logs": [],
+        "log_formats": [],
         "context": {},
         "log_fields": {},
     }

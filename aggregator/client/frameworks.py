@@ -12,6 +12,7 @@ import logging
 import sys
 import traceback
 
+from aggregator.client.authors.formats import installers
 from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
 from aggregator.client.printed import is_drawn
 
@@ -275,6 +276,7 @@ class Installation:
 
     def __reduce__(self) -> tuple[Callable[[str], None], tuple[str]]:
         call = f"import aggregator; aggregator.install(**{self._arguments!r})"
+        call += f"; aggregator.client.authors.formats.installers.update({sorted(installers)!r})"
         return exec, (f"try: {call}\nexcept Exception: pass",)
 
 

@@ -17,6 +17,7 @@ import time
 from traceback import TracebackException
 from types import TracebackType
 
+from aggregator.client.authors.formats import find_format
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
 from aggregator.client.hosts import uwsgi
@@ -276,7 +277,8 @@ class Hooks:
         error: LogLine | None = None
         with contextlib.suppress(Exception):  # the program must be able to log
             notice_fork()  # A later reset would discard this line together with the lines of the parent.
-            line = LogLine(record)
+            # The three nearest frames are this method, `call_handlers` and `Logger.handle`.
+            line = LogLine(record, find_format(record.msg, record.pathname, depth=4))
             if record.levelno >= logging.ERROR and not self._is_noise(record, line.text):
                 error = line
             self.client.log.append(line, find_exception(record.exc_info, line.text))
@@ -364,6 +366,7 @@ class Hooks:
             "handled": not is_library(caller.f_code.co_filename),
             "extra": call.extra,
             "fields": call.fields,
+            "logged_format": call.find_dependency_format(),
         }
         failure = told if exception is None else exception
         if (
@@ -390,6 +393,8 @@ class Hooks:
             )
             # A held line may still give way to its exception, so its record must not be due before that.
             options["may_fold"] = not call.is_held
+            if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
+                options["message_format"] = options["logged_format"]
             self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
             if told is not None:
                 mark_line(told, find_report(line))

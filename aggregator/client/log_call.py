@@ -8,6 +8,7 @@ import sys
 from itertools import islice
 from traceback import walk_stack, walk_tb
 
+from aggregator.client.authors.formats import find_format
 from aggregator.client.capture import is_library, read_message
 from aggregator.client.printed import find_crash
 from aggregator.client.reraise import find_told, is_raised_next, tells_of
@@ -104,9 +105,16 @@ class LogCall:
             return handled if is_shown else None
         return None
 
+    def find_dependency_format(self) -> str | None:
+        """Return the format string if a dependency makes this call. See `find_format`."""
+        return find_format(self.template or self.extra.get("msg"), self.extra.get("pathname", ""))
+
+    def has_words(self) -> bool:
+        return bool(re.search(r"\w", re.sub(VALUES, "", self.template)))
+
     def make_fingerprint(self, caller: FrameType) -> tuple[str, ...]:
         """Empty if the template has no words, as in `%s: %s`. Then only the text says which error it is."""
-        if not re.search(r"\w", re.sub(VALUES, "", self.template)):
+        if not self.has_words():
             return ()
         status = find_status(self.text, self.template)
         return self.template, _name_place(caller), *([status] if status else [])

@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 
 from aggregator.client import api
+from aggregator.client.authors.formats import note_installer
 from aggregator.client.hooks import is_stop
 from aggregator.client.hosts.coroutines import COROUTINE as COROUTINE
 from aggregator.client.hosts.coroutines import is_coroutine_function
@@ -33,6 +34,7 @@ def watch(main: Any = None, /, *, service: str | None = None, release: str | Non
 
     With `AGGREGATOR_DISABLED=1` it returns the function itself.
     """
+    note_installer(watch)
     watching = Watch(service, release)
     return watching if main is None else watching(main)
 

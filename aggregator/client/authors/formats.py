@@ -1,0 +1,128 @@
+"""Finds the format string of a log call that a dependency makes.
+
+A logger's name does not tell who calls it, so the stack decides. The first argument of a log call may be an f-string,
+which already contains values, so it counts as a format string only if it is a literal of the dependency's code.
+
+This code runs for every log line, so it examines each source file and function only once.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+from aggregator.client.capture import LOGGERS, STANDARD_LIBRARY, is_library
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import CodeType, FrameType
+
+_CACHE_SIZE = 4_096  # A cache is emptied when it has this many entries.
+_HAS_VARARGS = 0x04  # inspect.CO_VARARGS
+_THIS_LIBRARY = os.path.dirname(os.path.dirname(__file__)) + os.sep
+# These modules and packages log on behalf of their callers.
+_FORWARDERS = (
+    *LOGGERS,
+    "warnings",
+    "_py_warnings",
+    "absl/logging",
+    "celery/utils/log",  # It redirects `print`.
+    "sentry_sdk/integrations/logging",
+)
+_PROGRAM, _DEPENDENCY, _FORWARDER = "program", "dependency", "forwarder"
+
+_authors: dict[str, str] = {}  # by source file
+_literals: dict[int, tuple[set[str], CodeType]] = {}
+# The directories of the installed packages that have called `install()`, or the files of single modules.
+installers: set[str] = set()
+
+
+def note_installer(function: object) -> None:
+    """Count the log lines of the package that calls `function`, which is `install` or `watch`, as the program's own.
+
+    A dependency may call `install` as a callback, as a pool calls its initializer. Then its code lacks that name.
+    """
+    caller = sys._getframe(1).f_back  # pyright: ignore[reportPrivateUsage]
+    if caller is not None and _names_function(caller, function):
+        installers.update(_find_package(caller.f_code.co_filename))
+    _authors.clear()  # The setting `own_code` may have changed, too.
+
+
+def _names_function(caller: FrameType, function: object) -> bool:
+    names = caller.f_code.co_names
+    has_alias = any(caller.f_globals.get(name) is function for name in names)
+    return has_alias or getattr(function, "__name__", "") in names
+
+
+def _find_package(file: str) -> list[str]:
+    """Return the outermost regular package of an installed file. Dependencies may share a namespace package."""
+    root, separator, path = file.rpartition("-packages/")
+    if not separator:
+        return []
+    directory = root + separator
+    for name in path.split("/")[:-1]:
+        directory += f"{name}/"
+        if os.path.exists(f"{directory}__init__.py"):
+            return [directory]
+    return [file]
+
+
+def find_format(message: object, pathname: str, depth: int = 1) -> str | None:
+    """Return the format string of the running log call, or None if the program itself makes the call.
+
+    The result is empty if `message` is not a literal. `pathname` is the source file that the log record names.
+    The search begins `depth` frames above this function.
+    """
+    try:
+        frame = sys._getframe(depth)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    except ValueError:  # The stack is not that deep.
+        return ""
+    while True:
+        code = frame.f_code
+        author = _authors.get(code.co_filename) or _find_author(code.co_filename)
+        if author is not _FORWARDER or (outer := frame.f_back) is None:
+            break
+        frame = outer
+    if author is not _DEPENDENCY:
+        # The program may only pass a record on, perhaps from another process.
+        is_passed_on = pathname is not code.co_filename and _find_author(str(pathname)) is _DEPENDENCY
+        return "" if is_passed_on else None
+    if type(message) is not str:
+        return ""
+    if message in _list_literals(code):
+        return message
+    # Some dependencies, such as gunicorn, wrap their logger in a function that takes `*args`.
+    if code.co_flags & _HAS_VARARGS and frame.f_back:
+        code = frame.f_back.f_code
+        if message in _list_literals(code) and _find_author(code.co_filename) is _DEPENDENCY:
+            return message
+    return ""
+
+
+def _list_literals(code: CodeType) -> set[str]:
+    known = _literals.get(id(code))
+    if known is None:
+        if len(_literals) >= _CACHE_SIZE:
+            _literals.clear()
+        # The cache holds the code object, so that no other object gets its id.
+        known = _literals[id(code)] = {each for each in code.co_consts if type(each) is str}, code
+    return known[0]
+
+
+def _find_author(file: str) -> str:
+    author = _authors.get(file)
+    if author is None:
+        if len(_authors) >= _CACHE_SIZE:
+            _authors.clear()
+        author = _authors[file] = _classify(file)
+    return author
+
+
+def _classify(file: str) -> str:
+    if file.startswith(_THIS_LIBRARY):
+        return _FORWARDER
+    if not is_library(file) or file.startswith(tuple(installers)):
+        return _PROGRAM
+    module = file.rpartition("-packages/")[2].removeprefix(STANDARD_LIBRARY[-1]).removesuffix(".py")
+    is_forwarder = any(f"{module}/".startswith(f"{name}/") for name in _FORWARDERS)
+    return _FORWARDER if is_forwarder else _DEPENDENCY

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.signature.s1 import Signed, digest, sign_and_describe
 from aggregator.steps import Slowly
@@ -25,6 +26,8 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
     is_fixed: bool = False
     # `frames` without the HTTP status, if there is one. Patterns that were learned before 0.4.0 have this hash.
     former_frames: str = ""
+    # The message has arguments of a dependency's log call. Issues show patterns, so no pattern may quote them.
+    is_private: bool = False
 
     @property
     def scope(self) -> Scope:
@@ -32,7 +35,7 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_learnable(self) -> bool:
-        return bool(self.frames) and not self.is_fixed
+        return bool(self.frames) and not self.is_fixed and not self.is_private
 
 
 def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, Statement]]:
@@ -51,4 +54,5 @@ def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, St
         message="\n".join(messages)[:MESSAGE_CHARS].replace("*", ASTERISK),
         is_fixed=bool(described.missing) or any(map(str.strip, record.fingerprint)),
         former_frames="" if former == rest else digest(former, FRAMES_BYTES),
+        is_private=outline_message(record) != record.message,
     )

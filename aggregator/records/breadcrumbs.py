@@ -11,12 +11,13 @@ import re
 from collections.abc import Callable
 
 from aggregator.redact.shapes import MASKED
+from aggregator.upgrade.names import serve_old_names
 
 _LOG_TYPES = ("", "default", "log")
 _TYPE_CHARS = 40
 
 _NOT_IN_TYPE = re.compile(r"[^\w.\-]")
-_LINE = re.compile(
+LINE_HEAD = re.compile(
     r"\A\S*+ \S++ (?:\[(?P<type>[\w.\-]{1,40}+)\] )?(?P<category>.{0,300}?):(?: |\Z)",
     re.DOTALL,
 )
@@ -52,25 +53,19 @@ def label_breadcrumb(kind: str, category: str) -> str:
 
 def outline_breadcrumb(line: str) -> str:
     """The public form of a stored log line of an SDK. A line that the program logged itself stays as it is."""
-    found = _LINE.match(line)
+    found = LINE_HEAD.match(line)
     if not found or not (found["type"] or found["category"] in _OUTLINES):
         return line
     outline = _OUTLINES.get(found["type"] or found["category"], _omit_text)
     return f"{found[0].rstrip()} {outline(line[found.end() :])}".rstrip()
 
 
-def outline_library_log(line: str) -> str:
-    """The public form of a log line that our own library has kept. httpx logs the path of every request."""
-    found = _LINE.match(line)
-    return outline_breadcrumb(line) if found and found["category"] == "httpx" else line
-
-
 def outline_span_name(name: str) -> str:
     """Outside a request, an SDK may name a span or transaction after a statement or command, with its values."""
-    return _outline_query(name) or ("" if "'" in name or '"' in name else name)
+    return outline_query(name) or ("" if "'" in name or '"' in name else name)
 
 
-def _outline_request(text: str) -> str:
+def outline_request(text: str) -> str:
     parts = (pattern.search(text) for pattern in (_METHOD, _ORIGIN, _STATUS))
     return " ".join("".join(part.groups()) for part in parts if part)
 
@@ -83,7 +78,7 @@ def _outline_program(text: str) -> str:
     return found["name"] if (found := _PROGRAM.match(text)) else ""
 
 
-def _outline_query(text: str) -> str:
+def outline_query(text: str) -> str:
     """SQL without any strings, numbers or comments. Any other query, such as a MongoDB query, has no outline."""
     if not _STATEMENT.match(text):
         return ""
@@ -107,10 +102,10 @@ def _omit_text(_text: str) -> str:
 _OUTLINES: dict[str, Callable[[str], str]] = {
     name: outline
     for outline, names in (
-        (_outline_request, "http httplib httpx fetch xhr net.http electron.net"),
+        (outline_request, "http httplib httpx fetch xhr net.http electron.net"),
         (_outline_command, "redis db.redis"),
         (_outline_program, "subprocess child_process"),
-        (_outline_query, "query db.query db.sql.query sql.query sql.active_record"),
+        (outline_query, "query db.query db.sql.query sql.query sql.active_record"),
         # Browsers and apps
         (_omit_text, "navigation ui.click ui.input ui.keypress touch redux.action pinia.action"),
         # Node.js, and the earlier events that JavaScript's SDKs record
@@ -124,3 +119,5 @@ _OUTLINES: dict[str, Callable[[str], str]] = {
     )
     for name in names.split()
 }
+
+__getattr__ = serve_old_names(__name__, "outline_library_log")

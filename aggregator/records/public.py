@@ -11,7 +11,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from aggregator.records.breadcrumbs import outline_breadcrumb, outline_library_log, outline_span_name
+from aggregator.records.breadcrumbs import outline_breadcrumb, outline_span_name
+from aggregator.records.dependency_logs import outline_dependency_logs
 from aggregator.records.facts import select_machine_facts, select_versions
 from aggregator.records.fields import Map, as_map, drop_empty
 from aggregator.records.record import ErrorRecord
@@ -37,7 +38,8 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     if everything:
         return record
     is_sdk = is_from_sdk(record)
-    logs = map(outline_breadcrumb if is_sdk else outline_library_log, record.logs)
+    record = outline_dependency_logs(record)
+    logs = map(outline_breadcrumb, record.logs) if is_sdk else record.logs
     # Quoted values are masked here already, because the rules may not recognise a text that a reader has shortened.
     public = ErrorRecord(
         message=hide_quoted_values(record.message),
@@ -59,6 +61,7 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
         context=_select_context(record.context) if is_sdk else record.context,
         machine_facts=select_machine_facts(record.machine_facts),
         package_versions=select_versions(record.package_versions),
+        is_outlined=record.is_outlined,
     )
     return withhold_variables(public, allowed=False)
 

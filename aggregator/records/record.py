@@ -142,6 +142,12 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     # How the machine was doing. `disk` is the usage of its fullest local disk in percent, such as "98".
     machine_facts: dict[str, str] = {}
     package_versions: dict[str, str] = {}  # for the packages in the stack trace, and their requirements
+    # These format strings mark the texts that a dependency has logged; see `dependency_logs`. None stands for a text
+    # of the program, and an empty string for an unknown format.
+    log_formats: list[str | None] = []  # It has one item for each of `logs`, or no items at all.
+    message_format: str | None = None
+    logged_format: str | None = None  # for `context["logged"]`
+    is_outlined: bool = False  # `select_public` has left out values of these texts.
 
     def check(self) -> Self:
         _Common.check(self)
@@ -172,12 +178,26 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
             messages=_cut_messages(self.messages),
             exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
             logs=[line[: limits.LOG_LINE_CHARS] for line in self.logs],
+            log_formats=[each and each[: limits.NAME_CHARS] for each in self.align_log_formats()],
+            message_format=self.message_format and self.message_format[: limits.NAME_CHARS],
+            logged_format=self.logged_format and self.logged_format[: limits.NAME_CHARS],
             id=self.id[: limits.NAME_CHARS],
             log_fields=_cut_fields(self.log_fields, limits.LOG_FIELDS),
             machine_facts=_cut_fields(self.machine_facts, limits.MACHINE_FACTS),
             package_versions=_cut_fields(self.package_versions, limits.PACKAGE_VERSIONS),
             time=self.time[: limits.NAME_CHARS] if isinstance(self.time, str) else self.time,
         )
+
+    def align_log_formats(self) -> list[str | None]:
+        """Return `log_formats`. If their number is wrong, every line counts as a dependency's."""
+        if len(self.log_formats) in (0, len(self.logs)):
+            return self.log_formats
+        return [""] * len(self.logs)
+
+    def keep_last_lines(self, count: int) -> Self:
+        """Return the record with its last `count` log lines and their formats."""
+        start = max(0, len(self.logs) - count)
+        return replace(self, logs=self.logs[start:], log_formats=self.align_log_formats()[start:])
 
     def message_of(self, index: int) -> str:
         """The message of `exceptions[index]`, or an empty text."""

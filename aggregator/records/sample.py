@@ -66,6 +66,10 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     message, *messages = yield from _redact_each([record.message, *record.messages])
     fingerprint = yield from _redact_each(record.fingerprint)
     logs = yield from _redact_each(hide_multiline(record.logs))
+    formats: dict[str | None, str | None] = {}
+    for format in {*record.log_formats, record.message_format, record.logged_format}:
+        formats[format] = format and _redact_name(format)
+        yield
     context = yield from redact_context_in_steps(record.context)
     log_fields = yield from redact_context_in_steps(record.log_fields)
     yield
@@ -78,6 +82,9 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         exceptions=exceptions,
         fingerprint=fingerprint,
         logs=logs,
+        log_formats=[formats[each] for each in record.log_formats],
+        message_format=formats[record.message_format],
+        logged_format=formats[record.logged_format],
         log_fields={name: hide_queries(str(text)) for name, text in log_fields.items()},
         machine_facts=select_machine_facts(record.machine_facts),
         package_versions=_redact_versions(record.package_versions),

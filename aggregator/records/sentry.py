@@ -25,6 +25,7 @@ from aggregator import limits
 from aggregator.counts.release_names import trim_release
 from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.records.breadcrumbs import label_breadcrumb
+from aggregator.records.dependency_logs import choose_message_format
 from aggregator.records.fields import (
     Map,
     as_list,
@@ -166,6 +167,9 @@ def _read_event(event: Map, service: str, salt: bytes, read_frames: ReadFrames) 
         time=_read_time(event.get("timestamp")),
         id=as_text(event.get("event_id")),
     )
+    if is_message and message.format:
+        format = choose_message_format(message.format, as_text(event.get("logger")))
+        record = replace(record, message_format=format)
     if not record.severity and is_native_crash(event, first, ended):
         record = replace(record, severity="critical", ended=True)
     elif event.get("level") in FATAL and severity_of(record) == "low":

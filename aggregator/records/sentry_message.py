@@ -12,7 +12,7 @@ from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_tex
 
 GAPS = 32  # of a format; further ones stay empty
 
-_GAP = re.compile(
+GAP = re.compile(
     r"%%|%(?:\((?P<key>\w{1,64}+)\)|(?P<place>[1-9])\$)?[\-+#\d.]{0,8}+[a-zA-Z]"
     r"|\{[@$]?(?P<name>\w{0,64}+)(?:[:!,][^{}\"']{1,16}+)?\}"
 )
@@ -37,6 +37,7 @@ class Message(NamedTuple):
         str
     ]  # tells the calls of a logger apart: its format and its name. Empty if the text must do that
     stack_trace: str
+    format: str = ""  # It is empty if the call has no arguments.
 
 
 def read_message(event: Map) -> Message:
@@ -54,9 +55,11 @@ def read_message(event: Map) -> Message:
         return Message(as_long_text(text), [], stack_trace)
     text = as_long_text(text)
     if not is_call:
-        return Message(text, [], "")
+        return Message(text, [], "", format if parameters else "")
     reasons = _name_exception(parameters), find_status(text, format)
-    return Message(text, [as_text(format), as_text(event.get("logger")), *filter(None, reasons)], "")
+    return Message(
+        text, [as_text(format), as_text(event.get("logger")), *filter(None, reasons)], "", format
+    )
 
 
 def _name_exception(parameters: Any) -> str:
@@ -75,7 +78,7 @@ def _find_stack_trace(text: object) -> str:
 
 
 def _is_general(format: str) -> bool:
-    rest = _GAP.sub("\0", format[: limits.NAME_CHARS])
+    rest = GAP.sub("\0", format[: limits.NAME_CHARS])
     words = _WORD.findall(rest.lower())
     return not words or (rest.rstrip(".)] ").endswith("\0") and _GENERAL.issuperset(words))
 
@@ -93,4 +96,4 @@ def _fill(format: str, parameters: Any) -> str:
         value = named[name] if name in named else next(following, gap[0])
         return as_long_text(value if isinstance(value, str) else msgspec.json.encode(value).decode())
 
-    return _GAP.sub(fill_gap, format, GAPS)
+    return GAP.sub(fill_gap, format, GAPS)

@@ -28,6 +28,7 @@ import msgspec
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import TITLE_BYTES, clip
 from aggregator.output.http_status import find_status
+from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_public, redact_text
 from aggregator.redact.sql import mask_sql
@@ -172,6 +173,8 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
     elif module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     yield
+    if (outline := outline_message(record)) != record.message:  # Titles leave the fleet.
+        record = msgspec.structs.replace(record, message=outline)
     title, where = _choose_title(unwrap_celery(record), described)
     return Signed(name, group, title, related_key, where), described
 

@@ -1,5 +1,5 @@
 # pyright: reportPrivateUsage=false
-"""Functions and methods of 0.2.0, on top of today's code. `names` serves them at their released paths."""
+"""Functions and methods of earlier releases, on top of today's code. `names` serves them at their released paths."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -26,9 +26,17 @@ from aggregator.pulls.following.follow import Followed, OpenPull
 from aggregator.pulls.following.readiness import judge_checks
 from aggregator.pulls.following.standing import UNKNOWN
 from aggregator.pulls.proposing.propose import MANUAL
+from aggregator.records.dependency_logs import outline_dependency_logs
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.steps import finish
 from aggregator.times import is_bare_number, read_duration
+
+# Records
+
+
+def outline_library_log(line: str) -> str:
+    return "".join(outline_dependency_logs(ErrorRecord(message="", logs=[line])).logs)
+
 
 # Counts
 

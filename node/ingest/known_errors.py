@@ -238,8 +238,8 @@ class KnownErrors:
         try:
             as_sent = decode_as_sent(frame, json=json)
             # Context and logs may be large, and the record may wait.
-            record = replace(complete(as_sent), context={}, logs=[])
-            as_sent = replace(as_sent, context={}, logs=[]) if miss.shape else record
+            record = replace(complete(as_sent), context={}, logs=[], log_formats=[])
+            as_sent = replace(as_sent, context={}, logs=[], log_formats=[]) if miss.shape else record
             severity = sent.severity or severity_of(record)
             yield
             signed, statement = yield from read_statement(

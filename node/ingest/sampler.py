@@ -167,10 +167,10 @@ def leave_out(record: ErrorRecord, client: Client) -> ErrorRecord:
         )
     lines = client.max_log_lines
     if lines < DEFAULT.max_log_lines:
-        record = replace(record, logs=record.logs[max(0, len(record.logs) - lines) :])
+        record = record.keep_last_lines(lines)
     if not lines:
         context = {name: value for name, value in record.context.items() if name != "logged"}
-        record = replace(record, context=context, log_fields={})
+        record = replace(record, context=context, log_fields={}, logged_format=None)
     return record
 
 
@@ -182,5 +182,5 @@ def date_record(record: ErrorRecord, at: int, erased: Obeyed) -> tuple[ErrorReco
     if record.time is None:
         record = replace(record, time=at / 1000)
     if erased.cutoff:
-        record = replace(record, logs=select_lines(record.logs, at, erased.local))
+        record = record.keep_last_lines(len(select_lines(record.logs, at, erased.local)))
     return record, max(date_lines(record.logs, at), erased.cutoff + 1)

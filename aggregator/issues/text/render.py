@@ -309,6 +309,10 @@ ELSEWHERE = frozenset(
     }
 )
 NOISE = frozenset({"PATH", "PWD", "SHELL", "TERM"})  # variables that explain no error
+VALUES_LEFT_OUT = (
+    "Values that dependencies logged were left out. `aggregator show` has the whole text, "
+    "and `install(own_code=[…])` declares a package as your own."
+)
 
 _VARIABLE = re.compile(r"\{(type|message|function|service|severity|priority|environment)\}")
 _MESSAGE = re.compile(r"\s{0,4}[:\-]?\s{0,4}\{message\}")
@@ -458,6 +462,8 @@ def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:
         yield _folded("Stack trace", fence(trace(record), TRACE_BYTES, 0.5))
     if any(line.strip() for line in logs):
         yield _folded("Log", fence("\n".join(logs), LOG_BYTES, 0.0))
+    if record.is_outlined:
+        yield VALUES_LEFT_OUT
     if context := write_table(_context(record), CONTEXT_BYTES):
         yield _folded("Context", context)
 

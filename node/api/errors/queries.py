@@ -176,7 +176,7 @@ class ErrorList:
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
         # redaction keeps the first items of a list, but the last log lines matter most
-        records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
+        records = [each.keep_last_lines(limits.CONTEXT_ITEMS) for each in records]
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
         outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
         listing = Listing(Scope(), self._search.bins_from(None), "none" if brief else "all", {})

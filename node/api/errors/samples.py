@@ -94,7 +94,7 @@ def _name_samples(samples: Iterable[Sample]) -> Iterable[_Named]:
 async def _convert(services: CommonServices, named: _Named) -> Occurrence:
     """Raises `BadRecord` and `ValidationError`."""
     id, dated, sample, record = named
-    record = replace(record, logs=record.logs[-limits.CONTEXT_ITEMS :])
+    record = record.keep_last_lines(limits.CONTEXT_ITEMS)
     record = msgspec.convert(await trio.to_thread.run_sync(redact_again, record), ErrorRecord)
     error = Seen(
         sample.signature, "", "", "", count=1, first=0, last=0, severity=0, service=sample.service

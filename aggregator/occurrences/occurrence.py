@@ -23,6 +23,7 @@ from aggregator.occurrences.terms import (
     read_tags,
     read_version_tags,
 )
+from aggregator.records.dependency_logs import outline_logged, outline_message
 from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.text import UNREADABLE
 
@@ -57,6 +58,9 @@ class Heading(msgspec.Struct, frozen=True, array_like=True):
     logged: Text
     # A few attached values and tags, which tell occurrences with equal messages apart. Nodes up to 0.4.0 drop them.
     fields: Annotated[dict[Tag, Tag], msgspec.Meta(max_length=LISTED_FIELDS)] = {}
+    # Whether these texts are free of values that a dependency has logged. Nodes up to 0.13.1 drop both fields.
+    is_message_public: bool = False
+    is_logged_public: bool = False
 
     @property
     def seconds(self) -> float:
@@ -104,6 +108,8 @@ def make_occurrence(
         message=_shorten(_with_cause(record)),
         logged=_shorten(read_logged(record)),
         fields={name[-FIELD_CHARS:]: _shorten(text, FIELD_CHARS) for name, text in fields},
+        is_message_public=outline_message(record) == record.message,
+        is_logged_public=outline_logged(record) == read_logged(record),
     )
     body = zlib.compress(msgspec.msgpack.encode(_Body(encode(record), personal)), level=3)
     if len(body) > BODY_BYTES:

@@ -36,7 +36,7 @@ def plan_pattern(pattern: Pattern, known: Knowledge, index: StatementIndex) -> S
     for statement in _list_statements(known, index):
         if statement.group != name and (value := find_value(pattern, statement)) is not None:
             matches[statement.group] = statement
-            values += [] if "*" in value else [value]
+            values += [] if "*" in value or statement.is_private else [value]
         yield
     narrower = list(filter(is_pattern, matches))
     whole = {each for group in (name, *narrower) for each in joined(shared, group)}

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from aggregator.patterns.book import find_value
 from aggregator.patterns.statement import read_statement
+from aggregator.records.dependency_logs import OMITTED
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature.values import Q
@@ -56,11 +57,12 @@ def _find_public_values(pattern: Pattern, sample: ErrorRecord | None) -> list[st
     values = list(pattern.values)
     if sample:
         _, statement = finish(read_statement(sample, pattern.service))
-        values.append(find_value(pattern, statement) or "")
+        if not statement.is_private:
+            values.append(find_value(pattern, statement) or "")
     public = (
         each[:VALUE_CHARS]
         for each in values
-        if each
+        if each not in ("", OMITTED)
         and Q not in each
         and each == redact_strictly(each)
         and redact_strictly(pattern.text.replace("*", each)).count(each) >= pattern.text.count("*")

@@ -165,6 +165,8 @@ def row_of(heading: Heading) -> OccurrenceRow:
         count=heading.count,
         message=heading.message,
         logged=heading.logged,
+        is_message_public=heading.is_message_public,
+        is_logged_public=heading.is_logged_public,
     )
 
 

@@ -32,6 +32,8 @@ class OccurrenceRow(msgspec.Struct, frozen=True, kw_only=True):
     message: str  # its beginning
     logged: str  # the sentence with which it was logged
     fields: dict[str, str] = {}  # the fields that differ between rows with the same message
+    is_message_public: bool = False  # `message` is known to have no values that a dependency has logged
+    is_logged_public: bool = False  # `logged` is known to have no such values
 
 
 class Reach(msgspec.Struct, frozen=True):

@@ -70,7 +70,8 @@ class PatternList:
         values = list(pattern.values)
         for sample in samples if len(values) < VALUES else ():
             _, statement = yield from read_statement(sample, pattern.service)
-            values.append((find_value(pattern, statement) or "")[:VALUE_CHARS])
+            if not statement.is_private:
+                values.append((find_value(pattern, statement) or "")[:VALUE_CHARS])
         distinct = tuple(dict.fromkeys(filter(None, values)))
         row = self.describe(replace(pattern, values=distinct[:VALUES]))
         total = yield from known_total(group, self._known)

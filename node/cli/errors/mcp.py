@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.records.dependency_logs import outline_message
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import hide_quoted_values
@@ -21,6 +22,7 @@ from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
+from node.api.schemas.occurrences import OccurrenceRow
 from node.api.schemas.releases import ReleaseFilter
 from node.api.words.answers import change_text, state_text
 from node.api.words.markdown import error_markdown
@@ -192,6 +194,9 @@ class Tools:
             raise Refused("give a name from search_errors")
         detail = self._read_detail(name)
         explained = explain_detail(detail).value
+        if detail.records and not self._may_show_everything():
+            record = msgspec.convert(detail.records[0], ErrorRecord)
+            explained = replace(explained, steps=_outline_steps(explained.steps, record))
         steps: list[tuple[str, str]] = []
         for step, text in _hide_quoted_steps(explained.steps):
             if step == "fingerprint":
@@ -209,7 +214,7 @@ class Tools:
                 "name": row.outage if row.outage and row.members > 1 else row.signature,
                 "title": _show_title(row.title),
                 "times" if row.exact else "times_at_most": row.matched,
-                **_describe_matches(row),
+                **_describe_matches(row, everything=self._may_show_everything()),
                 **({"at_least": True} if row.at_least else {}),
                 "trend": change_text(row),
                 "services": list(row.services),
@@ -244,10 +249,30 @@ def _hide_quoted_steps(steps: list[tuple[str, str]]) -> Iterator[tuple[str, str]
             yield step, f"{rule}: {value} -> {placeholder}"
 
 
-def _describe_matches(row: ErrorRow) -> dict[str, object]:
+def _outline_steps(steps: list[tuple[str, str]], record: ErrorRecord) -> list[tuple[str, str]]:
+    """Return the steps of `explain` without the arguments of a dependency's log call."""
+    outline = outline_message(record)
+    if outline == record.message:
+        return steps
+    return [
+        (step, outline if step == "message" else text)
+        for step, text in steps
+        if step not in ("value", "template", "hashed", "missing")
+    ]
+
+
+def _outline_occurrence(row: OccurrenceRow, title: str) -> OccurrenceRow:
+    message = row.message if row.is_message_public else restore(title)
+    return replace(row, message=message, logged=row.logged if row.is_logged_public else "")
+
+
+def _describe_matches(row: ErrorRow, *, everything: bool) -> dict[str, object]:
+    found = row.occurrences[:FOUND]
+    if not everything:
+        found = [_outline_occurrence(each, row.title) for each in found]
     rows = [
         {"name": each.name, "at": each.at, "message": hide_quoted_values(message_text(each))}
-        for each in row.occurrences[:FOUND]
+        for each in found
     ]
     return {"matching": kept_text(row), "occurrences": rows} if row.kept_matching else {}
 

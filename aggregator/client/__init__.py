@@ -20,7 +20,7 @@ these files after an upgrade, so the files never move. Each topic begins with it
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored,
   killed_tasks
-- the start, forks and servers: the folder hosts
+- the start, forks and servers: the folder `hosts`
 - who wrote a log line: the folder `authors`
 - from exception to record: capture, own_code, log_fields, queue, build
 - storms: storm, confirmations, likeness, sent_users

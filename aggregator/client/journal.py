@@ -4,8 +4,6 @@ import json
 import socket
 from collections import namedtuple
 
-from aggregator.output.lines import LineSplitter
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
@@ -30,6 +28,9 @@ class Entry(namedtuple("Entry", _ENTRY_FIELDS, defaults=("", ""))):  # pyright: 
 
 def read_entry(line: str | bytes) -> Entry | None:
     """One line that `COMMAND` printed. None if it is no entry, or one of systemd itself."""
+    # The library only writes to the journal, so `install()` need not pay for this import.
+    from aggregator.output.lines import LineSplitter
+
     try:
         fields: dict[str, Any] = json.loads(line)
         message = fields["MESSAGE"]

@@ -15,6 +15,7 @@ from functools import lru_cache
 from itertools import islice
 
 from aggregator.client.build import OWN_FILES
+from aggregator.redact.shapes import lazy_pattern
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -29,14 +30,14 @@ FILES = 200  # per record; the innermost files count
 FILE_BYTES = 4 * 1024 * 1024
 SEARCH_SECONDS = 1.0  # The search for the distribution of one package gives up after this time.
 
-_INSTALLED_FILE = re.compile(r"(.*/(?:site|dist)-packages)/")
-_METADATA_DIRECTORY = re.compile(r"([\w.]+)-(\d[\w.+!]*?)(?:-py[\d.]+)?\.(?:dist|egg)-info")
-_REQUIREMENT = re.compile(r"^Requires-Dist: *([\w.\-]+)(.*)", re.MULTILINE)
-_PRINTED_FRAME = re.compile(r'[ |]{2,80}File "(/[^"]{1,1024})", line ')
-_PRINTED_IMPORT_ERROR = re.compile(r"[ |]{0,80}(?:Import|ModuleNotFound|Attribute)Error: ")
+_INSTALLED_FILE = lazy_pattern(r"(.*/(?:site|dist)-packages)/")
+_METADATA_DIRECTORY = lazy_pattern(r"([\w.]+)-(\d[\w.+!]*?)(?:-py[\d.]+)?\.(?:dist|egg)-info")
+_REQUIREMENT = lazy_pattern(r"(?m)^Requires-Dist: *([\w.\-]+)(.*)")
+_PRINTED_FRAME = lazy_pattern(r'[ |]{2,80}File "(/[^"]{1,1024})", line ')
+_PRINTED_IMPORT_ERROR = lazy_pattern(r"[ |]{0,80}(?:Import|ModuleNotFound|Attribute)Error: ")
 # These expressions find what an error such as "cannot import name 'a' from 'b' (/c/b.py)" is about.
-_NAMED_MODULE = re.compile(r"(?:module named|module|from) '(\w[\w.]{0,200})'")
-_NAMED_FILE = re.compile(r"(?<![^ (])/[^():]{1,1024}\.(?:py|so)\b")
+_NAMED_MODULE = lazy_pattern(r"(?:module named|module|from) '(\w[\w.]{0,200})'")
+_NAMED_FILE = lazy_pattern(r"(?<![^ (])/[^():]{1,1024}\.(?:py|so)\b")
 
 
 def find_versions(capture: Capture) -> dict[str, str]:
@@ -51,16 +52,16 @@ def find_versions(capture: Capture) -> dict[str, str]:
         search_path = sys.path
     elif capture.stack_trace:
         lines = capture.stack_trace[::-1]
-        files = [frame[1] for frame in map(_PRINTED_FRAME.match, lines) if frame]
-        messages = list(filter(_PRINTED_IMPORT_ERROR.match, lines))
+        files = [frame[1] for frame in map(_PRINTED_FRAME().match, lines) if frame]
+        messages = list(filter(_PRINTED_IMPORT_ERROR().match, lines))
         # The traceback may come from another virtual environment, which shares only this variable with us.
         search_path = os.environ.get("PYTHONPATH", "").split(os.pathsep)
     else:
         return {}
     modules: list[str] = []
     for message in messages:
-        modules += _NAMED_MODULE.findall(message)[:2]
-        files[:0] = _NAMED_FILE.findall(message)[:2]
+        modules += _NAMED_MODULE().findall(message)[:2]
+        files[:0] = _NAMED_FILE().findall(message)[:2]
     return _collect_versions(tuple(dict.fromkeys(files))[:FILES], tuple(modules), tuple(search_path))
 
 
@@ -86,7 +87,7 @@ def _split_file(file: str, roots: Sequence[str]) -> tuple[str, str] | None:
     if file.startswith(OWN_FILES):
         return None
     candidates = [root for root in roots if file.startswith(f"{root}/")]
-    if installed := _INSTALLED_FILE.match(file):
+    if installed := _INSTALLED_FILE().match(file):
         candidates.append(installed[1])
     root = max(candidates, key=len, default="")
     return (root, file[len(root) + 1 :]) if root else None
@@ -141,7 +142,7 @@ def _find_requirements(distribution: Distribution, roots: Sequence[str]) -> Iter
 def _read_requirements(metadata: str) -> tuple[str, ...]:
     """The requirements of extras are left out, because most of them are tools for developers."""
     headers = _read(f"{metadata}/METADATA").partition("\n\n")[0]
-    requirements = _REQUIREMENT.findall(headers)
+    requirements = _REQUIREMENT().findall(headers)
     return tuple(
         _normalize(name) for name, rest in requirements if "extra" not in rest.partition(";")[2]
     )
@@ -156,7 +157,7 @@ def _list_distributions(root: str) -> dict[str, Distribution]:
     except (FileNotFoundError, NotADirectoryError, PermissionError):
         return {}
     distributions: dict[str, Distribution] = {}
-    for found in filter(None, map(_METADATA_DIRECTORY.fullmatch, sorted(names))):
+    for found in filter(None, map(_METADATA_DIRECTORY().fullmatch, sorted(names))):
         name = _normalize(found[1])
         distributions[name] = name, found[2], f"{root}/{found[0]}"
     return distributions

@@ -8,12 +8,12 @@ from __future__ import annotations
 import contextlib
 import os
 
+from aggregator.client import journal
 from aggregator.client.capture import Answer
 from aggregator.client.exit_status import BY_SIGNAL as BY_SIGNAL
 from aggregator.client.exit_status import REPORTED as REPORTED
 from aggregator.client.exit_status import as_exit_status as as_exit_status
 from aggregator.client.exit_status import take_status as take_status
-from aggregator.client.journal import note_reported
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ def mark_reported(status: int) -> None:
     """If `aggregator exec` or systemd started this program, say that its failure with this status is reported."""
     if (invocation := os.environ.get("INVOCATION_ID", "")).isalnum():
         with contextlib.suppress(OSError):
-            note_reported(invocation, status)
+            journal.note_reported(invocation, status)
     if path := os.environ.get(REPORTED):
         with contextlib.suppress(OSError):
             file = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)

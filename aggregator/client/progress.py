@@ -10,7 +10,7 @@ from aggregator.client import api
 from aggregator.client.capture import find_caller
 from aggregator.client.hang import EXPECTED_LIMIT, read_limit
 from aggregator.client.hosts.coroutines import is_coroutine_function
-from aggregator.client.stacks import find_owner, name_package
+from aggregator.client.stacks import Owner, find_owner, name_package
 from aggregator.client.watchdog import WATCHDOG, Block
 
 TYPE_CHECKING = False
@@ -44,7 +44,7 @@ class Expectation:
 
     def __init__(self, within: object) -> None:
         self._limit = read_limit(within)
-        self._blocks: list[Block] = []
+        self._blocks: dict[Owner, tuple[Block, ...]] = {}  # An owner's innermost block comes last.
         caller = find_caller()
         self._package = name_package(caller)
         self._place = f"{caller.f_code.co_filename}:{caller.f_lineno}"
@@ -69,7 +69,7 @@ class Expectation:
             return _ignore_progress
         try:
             block = Block(self._limit, self._package)
-            self._blocks.append(block)
+            self._blocks[block.owner] = (*self._blocks.get(block.owner, ()), block)
             WATCHDOG.add(block)
         except Exception as error:  # For example, no further thread can be started.
             _warn_once(self._place, f"{type(error).__name__}: {error}")
@@ -80,11 +80,12 @@ class Expectation:
         if not self._blocks:
             return
         with contextlib.suppress(Exception):
+            owner = find_owner()
             # A generator may end in another thread or task than the one that has entered its block.
-            owner, blocks = find_owner(), self._blocks[::-1]
-            block = next((each for each in blocks if each.owner == owner), blocks[0])
+            *outer, block = self._blocks.pop(owner, None) or self._blocks.popitem()[1]
+            if outer:
+                self._blocks[block.owner] = tuple(outer)
             WATCHDOG.remove(block)
-            self._blocks.remove(block)
 
     async def __aenter__(self) -> Callable[..., None]:
         return self.__enter__()

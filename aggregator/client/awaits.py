@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import sys
 
 from aggregator.client.capture import is_library
 
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
 
 MAX_DEPTH = 16  # Tasks may await each other in a circle.
 MAX_TASKS = 100  # So many tasks of one group are compared.
+MAX_LOOP_TASKS = 1_000  # A report reads at most this many tasks of an event loop.
 
 # These functions wait for other tasks. Each has the local variable, and its attribute, that holds the tasks.
 _WAITING_FUNCTIONS = {
@@ -31,15 +33,20 @@ _ATTRIBUTES = (("cr_frame", "cr_await"), ("gi_frame", "gi_yieldfrom"), ("ag_fram
 _WRAPPERS = ("async_generator_asend", "async_generator_athrow", "coroutine_wrapper", "anext_awaitable")
 
 
+def has_task_ended(task: Any) -> bool:
+    if hasattr(task, "get_coro"):
+        return task.done() or task.get_loop().is_closed()
+    return task.coro.cr_frame is None
+
+
 def read_task(task: Any, thread_frames: list[FrameType]) -> list[FrameType] | None:
-    """Return the stack of a task, which is empty if the task has ended or its event loop is closed.
+    """Return the stack of a task, which is empty if the task has ended or its coroutine cannot be read.
 
     `thread_frames` is the stack of its thread. Returns None if the task has begun to run since that was read.
     """
-    is_asyncio = hasattr(task, "get_coro")
-    if is_asyncio and task.get_loop().is_closed():
+    if has_task_ended(task):
         return []
-    step: Any = task.get_coro() if is_asyncio else task.coro
+    step = _unwrap(task.get_coro() if hasattr(task, "get_coro") else task.coro)
     if (root := getattr(step, "cr_frame", None)) in thread_frames:
         return thread_frames[thread_frames.index(root) :]
     frames: list[FrameType] = []
@@ -56,23 +63,31 @@ def read_task(task: Any, thread_frames: list[FrameType]) -> list[FrameType] | No
     return frames
 
 
+def _unwrap(coroutine: Any) -> Any:
+    """A task may run an object that imitates a coroutine and holds the real one, as a request of aiohttp does."""
+    if type(coroutine).__name__ in _WRAPPERS or any(hasattr(coroutine, name) for name, _ in _ATTRIBUTES):
+        return coroutine
+    held = [*gc.get_referents(coroutine), *getattr(coroutine, "__dict__", {}).values()]
+    return next((each for each in held if type(each).__name__ in ("coroutine", *_WRAPPERS)), None)
+
+
 def continue_in_tasks(
     frames: list[FrameType], task: Any, thread_frames: list[FrameType]
 ) -> tuple[list[FrameType], list[Any]] | None:
     """Extend the stack of a thread or of `task` through the tasks that it waits for, and also return the last of them.
 
     The stack ends at a group of tasks that run different functions, because any of them may be the one that hangs.
-    Returns None if a task has moved while it was being read.
+    It also ends at a task that cannot be read. Returns None if a task has moved while it was being read.
     """
     outer: list[FrameType] = []
     awaited: list[Any] = []
     for _ in range(MAX_DEPTH):
         frames, children = _find_children(frames, task)
-        stacks = [stack for each in children if (stack := read_task(each, thread_frames))]
+        stacks = [stack for each in children if (stack := read_task(each, thread_frames)) is not None]
         if len(stacks) < len(children):
             return None
         awaited = children or awaited
-        if len(set(map(_find_function, stacks))) != 1:
+        if not all(stacks) or len(set(map(_find_function, stacks))) != 1:
             break
         outer += frames
         # Tasks of one function usually wait at one place. If they do not, the choice must still be repeatable.
@@ -107,4 +122,20 @@ def _list_unfinished(awaited: Any) -> list[Any]:
     group: Any = getattr(awaited, "_children", awaited)
     members: list[Any] = list(group) if type(group) in (list, set, frozenset) else [group]
     tasks = [each for each in members if hasattr(each, "get_coro") or hasattr(each, "parent_nursery")]
-    return [each for each in tasks if not (hasattr(each, "done") and each.done())][:MAX_TASKS]
+    return [each for each in tasks if not has_task_ended(each)][:MAX_TASKS]
+
+
+def list_loop_tasks(thread_frames: list[FrameType]) -> list[Any]:
+    """Return the unfinished tasks of the asyncio loop that runs in the thread with this stack."""
+    module = sys.modules.get("asyncio.tasks")
+    if module is None:
+        return []
+    for frame in thread_frames:
+        if frame.f_code.co_qualname == "BaseEventLoop.run_forever":
+            return list(module.all_tasks(frame.f_locals["self"]))[:MAX_LOOP_TASKS]
+    # uvloop has no frame and does not reveal its thread, so the tasks of all its loops are listed.
+    # From Python 3.14 on, this weak set no longer has them.
+    registry = getattr(module, "_all_tasks", None) or getattr(module, "_scheduled_tasks", None)
+    tasks = [reference() for reference in registry.data.copy()] if registry else []
+    native = [each for each in tasks if each and type(each.get_loop()).__module__ == "uvloop"]
+    return [each for each in native if not has_task_ended(each)][:MAX_LOOP_TASKS]

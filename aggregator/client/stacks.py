@@ -11,7 +11,7 @@ from collections import namedtuple
 from operator import call
 from types import FrameType
 
-from aggregator.client.awaits import continue_in_tasks, read_task
+from aggregator.client.awaits import continue_in_tasks, has_task_ended, list_loop_tasks, read_task
 from aggregator.client.hosts.coroutines import COROUTINE
 
 TYPE_CHECKING = False
@@ -99,31 +99,55 @@ class Threads:
         if owner.greenlet is not None:
             return owner.greenlet.dead
         if owner.task is not None:
-            return read_task(owner.task, []) == []
+            return has_task_ended(owner.task)
         return _find_thread(owner.thread_id) is not owner.thread
 
     def look_at(self, owner: Owner) -> Look | None:
-        """Return where `owner` is. Returns None if it has moved while its stack was being read."""
+        """Return where `owner` is. Returns None if a stack cannot be read, or has moved while it was being read."""
+        thread_frames = self._stacks.get(owner.thread_id, [])
+        frames = self._read_owner(owner)
+        with contextlib.suppress(Exception):  # A task may await any object of the program.
+            if frames and (followed := continue_in_tasks(frames, owner.task, thread_frames)):
+                return Look(followed[0], thread_frames, followed[1])
+        return None
+
+    def read_fallback(self, owner: Owner) -> list[FrameType]:
+        """Return the stack to report if every look has failed: the owner's own frames, or else its thread's."""
+        return self._read_owner(owner) or self._stacks.get(owner.thread_id, [])
+
+    def _read_owner(self, owner: Owner) -> list[FrameType]:
         thread_frames = self._stacks.get(owner.thread_id, [])
         if owner.task is not None:
-            frames = read_task(owner.task, thread_frames)
-        else:
-            frames = _walk(getattr(owner.greenlet, "gr_frame", None)) or thread_frames
-        followed = continue_in_tasks(frames, owner.task, thread_frames) if frames else None
-        return Look(followed[0], thread_frames, followed[1]) if followed else None
+            return _read_if_possible(owner.task, thread_frames)
+        return _walk(getattr(owner.greenlet, "gr_frame", None)) or thread_frames
 
     def list_others(
         self, owner: Owner, frames: list[FrameType], awaited: list[Any]
     ) -> list[tuple[str, list[FrameType]]]:
-        """Return the names and stacks of the awaited tasks and of the threads that `frames` do not show."""
+        """Return the names and stacks of the awaited tasks and of the threads that `frames` do not show.
+
+        A block around an event loop also gets the other tasks of that loop.
+        """
         own_thread = self._stacks.get(owner.thread_id, [])
-        tasks = [("awaited task", read_task(each, own_thread)) for each in awaited]
+        tasks = [("awaited task", _read_if_possible(each, own_thread)) for each in awaited]
         threads = [
             (getattr(_find_thread(thread), "name", "unnamed thread"), stack)
             for thread, stack in self._stacks.items()
             if name_package(stack[0]) != "aggregator"
         ]
-        return [(name, stack) for name, stack in (*tasks, *threads) if stack and stack[0] not in frames]
+        others = [*tasks, *threads]
+        if owner.task is None:
+            with contextlib.suppress(Exception):  # The hang matters more than this list.
+                rest = [each for each in list_loop_tasks(own_thread) if each not in awaited]
+                others += [("task", _read_if_possible(each, own_thread)) for each in rest]
+        return [(name, stack) for name, stack in others if stack and stack[0] not in frames]
+
+
+def _read_if_possible(task: Any, thread_frames: list[FrameType]) -> list[FrameType]:
+    try:
+        return read_task(task, thread_frames) or []
+    except Exception:  # A task may run any object of the program.
+        return []
 
 
 def _read_current_frames() -> dict[int, FrameType]:

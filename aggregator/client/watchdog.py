@@ -2,7 +2,8 @@
 
 The thread counts its own ticks instead of reading a clock, so time stands still while the process is suspended.
 When a block passes its limit, the thread takes several looks at its stack. The frames that outlast all looks are the
-place of the hang, so a busy loop has one name, whichever of its helpers happens to run.
+place of the hang, so a busy loop has one name, whichever of its helpers happens to run. A look that fails still
+counts, so the hang is reported on time, with the frames that could be read.
 
 A loop whose single steps take longer than all looks may get one name for each step. A native function such as
 `time.sleep` has no frame, so two native calls in one function give the same name.
@@ -36,6 +37,7 @@ class Block:
     def __init__(self, limit: float, package: str) -> None:
         self.limit = limit
         self.owner = find_owner()
+        self.thread_owner = self.owner._replace(task=None)  # Each tick needs it for every block.
         self.circumstances = Circumstances(package)
         self.has_progress = False
         self.restart()
@@ -48,16 +50,16 @@ class Block:
         self.waited = 0.0
         self.next_check = self.limit / 10  # Before the limit, a check only searches for a debugger.
         self.looks = 0
-        self.common = Look([], [], [])
+        self.common: Look | None = None
 
-    def add_look(self, look: Look) -> None:
-        """Keep the frames that this look shares with the earlier ones."""
-        if self.looks:
+    def add_look(self, look: Look | None) -> None:
+        """Keep the frames that this look shares with the earlier ones. `look` is None if it has failed."""
+        if look and self.common:
             look = look._replace(
                 frames=_keep_common(self.common.frames, look.frames),
                 thread_frames=_keep_common(self.common.thread_frames, look.thread_frames),
             )
-        self.common = look
+        self.common = look or self.common
         self.looks += 1
         looking = min(max(self.limit / 10, SHORTEST_LOOKING), LONGEST_LOOKING)
         self.next_check = self.waited + looking / LOOKS
@@ -130,7 +132,7 @@ class Watchdog:
         innermost: dict[Owner, Block] = {}
         for block in self._blocks.copy():
             # A block around the whole event loop pauses for the blocks of its tasks.
-            innermost.pop(block.owner._replace(task=None), None)
+            innermost.pop(block.thread_owner, None)
             innermost[block.owner] = block
         return innermost
 
@@ -141,11 +143,11 @@ class Watchdog:
             block.next_check = min(block.waited + block.limit / 10, block.limit)
         elif threads.has_ended(block.owner):
             self.remove(block)
-        elif look := threads.look_at(block.owner):
+        else:
+            look = threads.look_at(block.owner)
+            awaited = look.awaited if look else []
             # A block that only waits for tasks with limits of their own is their outer block.
-            if look.awaited and all(
-                block.owner._replace(task=each) in innermost for each in look.awaited
-            ):
+            if awaited and all(block.owner._replace(task=each) in innermost for each in awaited):
                 block.restart()
                 return
             block.add_look(look)
@@ -156,6 +158,7 @@ class Watchdog:
         common, client = block.common, api.installed()
         block.end_stall()
         if client and block in self._blocks and not block.has_progress:
+            common = common or Look(threads.read_fallback(block.owner), [], [])
             frames = find_blocking_task(common) or common.frames
             others = threads.list_others(block.owner, frames, common.awaited)
             report_stall(client, block.circumstances, block.limit, frames, others)

@@ -221,6 +221,82 @@ def test_a_busy_task_a_blocked_event_loop_and_a_mixed_group_are_told_apart(play,
 
 
 @pytest.mark.long
+def test_a_hang_is_reported_with_the_frames_that_can_be_read(play):
+    """`Request` has the form of aiohttp's requests. The other two classes hide their coroutine."""
+    hangs = play("""
+        from collections.abc import Coroutine
+        class Request(Coroutine):
+            __slots__ = ("inner",)
+            throw = __await__ = None
+            def __init__(self, inner): self.inner = inner
+            def send(self, value): return self.inner.send(value)
+        class Opaque(Request):
+            def __init__(self, inner): self.send = inner.send
+        class Broken(Opaque):
+            cr_frame = property(lambda self: 1 / 0)
+        async def fetch():
+            await asyncio.Event().wait()
+        @expect_progress(0.5)
+        async def crawl(kind):
+            await asyncio.gather(kind(fetch()), kind(fetch()))
+        async def main():
+            owners = [kind(expect_progress(0.5)(fetch)()) for kind in (Request, Opaque, Broken)]
+            await asyncio.gather(*owners, crawl(Request), crawl(Opaque), crawl(Broken))
+        def serve():
+            asyncio.run(main())
+        spawn(serve)
+        wait_for_hangs(6)
+    """)
+    assert list_titles(hangs) == [
+        *["Event.wait makes no progress in program.fetch"] * 2,
+        *["asyncio.run makes no progress in program.serve"] * 2,
+        *["no progress in program.crawl"] * 2,
+    ]
+
+
+@pytest.mark.long
+def test_a_block_around_run_forever_lists_the_tasks_of_its_own_loop(play):
+    (hang,) = play("""
+        async def render():
+            await asyncio.sleep(999)
+        async def elsewhere():
+            await asyncio.sleep(999)
+        def serve():
+            loop = asyncio.new_event_loop()
+            tasks = [loop.create_task(render()) for _ in range(3)]
+            with expect_progress(0.5):
+                loop.run_forever()
+        spawn(asyncio.run, elsewhere())
+        spawn(serve)
+        wait_for_hangs(1)
+    """)
+    assert list_titles([hang]) == ["BaseEventLoop.run_forever makes no progress in program.serve"]
+    assert "in render\n" in trace(hang).partition("\ntask and 2 more:\n")[2]
+    assert "in elsewhere" not in trace(hang)
+
+
+@pytest.mark.long
+def test_ending_a_watched_task_takes_no_more_steps_among_many_tasks(play):
+    play("""
+        from aggregator.client.watchdog import WATCHDOG
+        @expect_progress("1h")
+        async def fetch(depth):
+            await (fetch(depth - 1) if depth else asyncio.sleep(0))
+        async def count_steps(count):
+            tasks, steps = asyncio.gather(*(fetch(1) for _ in range(count))), []
+            def note(frame, event, _):
+                steps.append(event)
+                return note
+            sys.settrace(note)
+            await tasks
+            sys.settrace(None)
+            return len(steps) / count
+        assert asyncio.run(count_steps(300)) < 1.2 * asyncio.run(count_steps(10))
+        assert not WATCHDOG._blocks
+    """)
+
+
+@pytest.mark.long
 def test_a_stall_is_reported_once_and_progress_starts_the_limit_anew(play):
     hangs = play("""
         def stall(count):

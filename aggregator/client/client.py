@@ -24,6 +24,7 @@ from aggregator.client.capture import (
     hash_places,
     read_message,
 )
+from aggregator.client.deployment.announcement import announce_deployment
 from aggregator.client.hooks import Hooks
 from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.ignored import is_listed
@@ -93,6 +94,7 @@ class Client:
         self.log.length = settings.log_lines
         name_own_code(settings.own_code)
         self.hooks.set(settings.hooks)
+        announce_deployment(settings)
 
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
         """See `api.capture`. `explicit`: the program asks for it, and not a hook.

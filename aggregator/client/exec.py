@@ -16,6 +16,8 @@ import sys
 import time
 
 from aggregator.client.cgroup import count_memory_kills
+from aggregator.client.deployment.announcement import EXEC_VARIABLE
+from aggregator.client.deployment.listener import DeploymentListener
 from aggregator.client.exit_status import BY_SIGNAL, REPORTED, as_exit_status, take_status
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, write_all
 from aggregator.client.shown import SHOWN, leave_out_shown, take_names
@@ -63,13 +65,15 @@ def run(
     terminations: list[float] = []  # when SIGTERM came, in Unix seconds
     # A program that reports its own failure creates this file. Nobody can guess the name.
     reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
-    variables = {REPORTED: reported, SHOWN: f"{reported}-shown"}
+    # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
+    listener = DeploymentListener(learns_service=not service and not schedule)
+    variables = {REPORTED: reported, SHOWN: f"{reported}-shown", EXEC_VARIABLE: listener.token}
     # So Python prints its frames at a segfault. An empty value turns that off.
     variables["PYTHONFAULTHANDLER"] = os.environ.get("PYTHONFAULTHANDLER", "1")
     if silence is not None:
         from aggregator.client.silence import watch_silence
 
-        watch_silence(silence, arguments, service, relay, _print)
+        watch_silence(silence, arguments, service, relay, _print, listener.read_names)
         variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
     try:
         status = _run(arguments, relay, variables, unit, terminations)
@@ -79,6 +83,8 @@ def run(
         _print(f"{name}: {error.strerror}")
         problem = f"{os.path.basename(name)}: {_explain_start(name, error)}"
         status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
+    finally:
+        listener.close()
     if relay.write_error:  # the command may believe that all was written
         problem = f"cannot write standard output: {relay.write_error}"
         _print(problem)
@@ -108,6 +114,7 @@ def run(
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
                 job = Job(arguments, status, seconds, count_memory_kills() > kills, [*output, *errors])
+                job = job._replace(learned=listener.read_names())
                 end = find_end(job, failure, min(terminations, default=None))
                 if end in KILLS:
                     report_job(job._replace(kill=end), failure, service, severity, own_status)

@@ -15,6 +15,7 @@ from urllib.parse import quote, unquote
 
 from aggregator.client import api, journal
 from aggregator.client.client import Client
+from aggregator.client.deployment.announcement import suppress_announcements
 from aggregator.client.dry_run import DryRun
 from aggregator.client.folding import FoldingReporter
 from aggregator.client.foreign import ThisMachine
@@ -106,6 +107,7 @@ def main(arguments: Sequence[str]) -> int:
     options = _parse(arguments)
     if options.dry_run:
         return _try_out(options)
+    suppress_announcements()
     api.install(options.service or "log", options.release, options.environment, hooks=())
     client = api.installed()
     if client is None:

@@ -1,14 +1,17 @@
 """Makes the record of a command that failed. `exec` loads this only after a failure, or for a check-in."""
 
+import copy
 import os
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from aggregator.client import api
 from aggregator.client.access import DENIED
 from aggregator.client.build import describe_command
+from aggregator.client.client import Client
+from aggregator.client.deployment.announcement import suppress_announcements
 from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, name_job, name_program
 from aggregator.client.foreign import ThisMachine
 from aggregator.client.python_names import complete_names
@@ -31,6 +34,7 @@ class Job(NamedTuple):
     ran_out_of_memory: bool
     output: Sequence[str] = ()  # the last lines of both outputs
     kill: End | None = None  # why Slurm has killed it
+    learned: Mapping[str, str] | None = None  # See `prepare_client`.
 
     @property
     def was_killed(self) -> bool:
@@ -74,6 +78,24 @@ def _describe_job(name: str, job: Job, failure: Failure) -> tuple[str, str]:
     return describe(name, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
 
 
+def prepare_client(service: str, learned: Mapping[str, str] | None) -> Client | None:
+    """Return the client that reports about a command, or None if the library is disabled.
+
+    `learned` has the settings from the command's `install()`. The variables of this process take precedence over them.
+    """
+    suppress_announcements()
+    if api.installed() is None:
+        api.install(service, hooks=())
+    client = api.installed()
+    if client and learned:
+        settings = copy.copy(client.settings)  # An earlier report may still need the present settings.
+        for name, text in learned.items():
+            setattr(settings, name, read_variable(f"AGGREGATOR_{name.upper()}") or text)
+        settings.service = settings.service or service
+        client.configure(settings)
+    return client
+
+
 def report_job(
     job: Job,
     failure: Failure,
@@ -86,9 +108,7 @@ def report_job(
     arguments = job.arguments
     service = service or read_variable("AGGREGATOR_SERVICE")
     name, counted_as = name_command(arguments, service)
-    if api.installed() is None:
-        api.install(counted_as, hooks=())
-    client = api.installed()
+    client = prepare_client(counted_as, job.learned)
     if client is None:
         return
     if job.kill:  # Nothing else tells the kills of different jobs apart.

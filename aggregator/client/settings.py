@@ -48,6 +48,9 @@ def read_variable(name: str, environ: Mapping[str, str] = os.environ) -> str:
 class Settings:
     """See `api.install`. They do not change: if `install()` is called again, it makes new ones."""
 
+    # A slot is not part of `vars()`, which a child process passes to `install()` as arguments.
+    __slots__ = ("__dict__", "is_service_named")
+
     def __init__(self, environ: Mapping[str, str] = os.environ, **given: Any) -> None:
         for old, new in ARGUMENTS.items():
             if given.get(new) is None:
@@ -60,6 +63,7 @@ class Settings:
             return read_variable(f"AGGREGATOR_{name.upper()}", environ) or default
 
         self.service: str = choose("service", "") or program_name()
+        self.is_service_named = bool(choose("service", ""))
         self.release: str = choose("release", "")
         self.environment: str = str(choose("environment", ""))
         self.socket: str = choose("socket", "")

@@ -11,10 +11,9 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from aggregator.client import api
 from aggregator.client.build import describe_command
 from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, report_hang
-from aggregator.client.job import find_script, name_command
+from aggregator.client.job import find_script, name_command, prepare_client
 from aggregator.client.relay import ERRORS, OUTPUT, Relay
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import choose_messages
@@ -27,16 +26,24 @@ MAX_PROCESSES = 1_000
 
 
 def watch_silence(
-    given: str, arguments: Sequence[str], service: str | None, relay: Relay, tell: Callable[[str], None]
+    given: str,
+    arguments: Sequence[str],
+    service: str | None,
+    relay: Relay,
+    tell: Callable[[str], None],
+    read_names: Callable[[], dict[str, str]] = dict,
 ) -> None:
-    """Let `relay` watch for a silence of the `given` duration, or tell the user why it cannot."""
+    """Let `relay` watch for a silence of the `given` duration, or tell the user why it cannot.
+
+    `read_names` returns what `exec` has learned so far from the command's `install()`.
+    """
     limit = read_limit(given)
     if limit is None:
         tell(f"--silence {given[:40]!r} is ignored: {EXPECTED_LIMIT}")
     elif relay.stdout is None:
         tell("--silence is ignored: exec cannot see output on a terminal; add `| cat` to watch it")
     else:
-        relay.silence = Silence(limit, arguments, service, relay, tell)
+        relay.silence = Silence(limit, arguments, service, relay, tell, read_names)
 
 
 class Silence:
@@ -49,6 +56,7 @@ class Silence:
         service: str | None,
         relay: Relay,
         tell: Callable[[str], None],
+        read_names: Callable[[], dict[str, str]] = dict,
     ) -> None:
         self.tick = min(max(limit / TICKS_PER_LIMIT, SHORTEST_TICK), LONGEST_TICK)
         self._limit, self._arguments, self._relay, self._tell = limit, arguments, relay, tell
@@ -56,6 +64,7 @@ class Silence:
             arguments, service or read_variable("AGGREGATOR_SERVICE")
         )
         self._name = find_script(self._name, arguments)
+        self._read_names = read_names
         self._has_warned = False
         self._silent_seconds = 0.0
         self._latest_output = OUTPUT
@@ -91,9 +100,7 @@ class Silence:
             )
 
     def _report(self) -> None:
-        if api.installed() is None:
-            api.install(self._service, hooks=())
-        client = api.installed()
+        client = prepare_client(self._service, self._read_names())
         if client is None:
             return
         name, limit = self._name, describe_limit(self._limit)

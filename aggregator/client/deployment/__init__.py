@@ -1,0 +1,7 @@
+"""`install()` tells `exec` its service, release and environment, because a killed program cannot report them itself.
+
+`announcement` is the library's side, and `listener` is the side of `exec`.
+
+The message is a datagram to an abstract Unix socket. An inherited descriptor would fail, because daemons close and
+reuse descriptors. A file would need a writable directory, and could be cleaned away during a long run.
+"""

@@ -31,10 +31,13 @@ write_interval = "1ms"
 listen = ["/ip4/127.0.0.1/tcp/{port}"]
 """
 NODE = """
-import sys, time
+import contextlib, importlib, sys, time
 from node import __main__, clock
 clock.SystemClock.now = lambda self: time.time() + float(sys.argv[1])
-(sys.modules.get("node.app") or sys.modules["node.daemon"]).EXPIRE_EVERY = 0.5
+for name in ("node.roles.full", "node.app", "node.daemon"):
+    with contextlib.suppress(ImportError):
+        importlib.import_module(name).EXPIRE_EVERY = 0.5
+        break
 sys.exit(__main__.main(["--config", "config.toml"]))
 """
 ROLES = "filed shared muted merged absorbed forgotten declined refiled rare waiting earlier".split()  # noqa: SIM905

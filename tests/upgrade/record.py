@@ -1,5 +1,7 @@
 """Lets a release write its fixture: `python -m tests.upgrade.record CHECKOUT`, after `make setup` in that checkout.
 
+The machine needs bubblewrap, because the release checks a fix in its sandbox.
+
 Three machines form a fleet on loopback, count errors and file them on the GitHub stand-in. Their operator replaces
 keys, bans the third machine and makes decisions. The archive has the files of the first two machines, and of a light
 node. The JSON file has what the first one showed, and what GitHub held. The keys in the archive protect nothing.
@@ -26,7 +28,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
-from tests.upgrade.stored import BEFORE_0_3, BEFORE_0_4, BEFORE_0_9, FIRST_RELEASES
+from tests.upgrade.stored import BEFORE_0_3, BEFORE_0_4, BEFORE_0_9, BEFORE_0_13, FIRST_RELEASES
 
 
 def sign_group(record):
@@ -43,6 +45,18 @@ LATER_ERRORS = {
 }
 ORDER = {"message": "order 7041 is stuck", "service": "lab"}
 QUIET = error(50, service="shop", release="0.1", count=2)  # Only its monthly counts remain.
+ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
+TRAINING_ERRORS = {
+    "held": ECC | {"count": 3, "machine_facts": {"disk": "41"}, "package_versions": {"torch": "2.4.0"}},
+    "foreign": {"message": "I/O error, dev sda", "foreign": True},
+}
+HANG = {
+    "type": "Hang",
+    "message": "no output from train.sh",
+    "severity": "critical",
+    "fingerprint": ["hang", "{{ default }}", "train.sh"],
+    "context": {"limit": "5m"},
+}
 SESSION = bytes(range(16))
 SPOOL = """
 import os, sys
@@ -188,6 +202,29 @@ def use_features_of_0_4(first):
     first.wait(lambda: len(read_occurrences(first)) == 3, "the occurrences")
 
 
+def use_features_of_0_13(first, worker):
+    """A hang, and a GPU fault of the light node with the errors that it holds."""
+
+    def is_filed(record):
+        first.ask("bundle", dry_run=False)
+        return first.ask(f"errors/{sign_group(record)}")["errors"][0]["issue"]
+
+    first.report(HANG)
+    worker.cli("config", "set", "node.name", "gpu-7")
+    with worker:
+        worker.report(*(each | {"service": "trainer"} for each in TRAINING_ERRORS.values()))
+        first.wait(
+            lambda: is_filed(HANG) and any(row["issue"] for row in first.ask("faults")), "the two issues"
+        )
+        first.wait(lambda: all(read_records(first).values()), "the records of the light node")
+        return worker.ask("machine")["faults"]
+
+
+def read_records(machine):
+    names = map(sign_group, (HANG, *TRAINING_ERRORS.values()))
+    return {name: machine.ask(f"errors/{name}")["records"] for name in names}
+
+
 def read_occurrences(machine):
     return machine.ask(f"errors/{sign_group(ORDER)}")["occurrences"]["rows"]
 
@@ -264,6 +301,8 @@ def record(checkout, stack):
                 use_features_of_0_3(first, worker)
             if release not in BEFORE_0_4:
                 use_features_of_0_4(first)
+            if release not in BEFORE_0_13:
+                own_faults = use_features_of_0_13(first, worker)
             first.report(ERRORS["waiting"] | {"count": 3})
             first.wait(lambda: first.counts() == second.counts(), "equal counts")
             second.wait((second.state / "addresses.json").exists, "the address book")
@@ -276,6 +315,12 @@ def record(checkout, stack):
                 shown["occurrences"] = read_occurrences(first)
             if release not in BEFORE_0_9:
                 shown["lifetimes"] = read_lifetimes(first)
+            if release not in BEFORE_0_13:
+                shown |= {
+                    "faults": first.ask("faults"),
+                    "own_faults": own_faults,
+                    "records": read_records(first),
+                }
     if release not in BEFORE_0_4:
         first.cli("backup", "backup")
     if release not in FIRST_RELEASES:

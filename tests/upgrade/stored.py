@@ -10,8 +10,10 @@ FIRST_RELEASES = ("f80939c", "1705ea1")  # both call themselves 0.1.0
 BEFORE_0_3 = (*FIRST_RELEASES, "125679b", "78dc6cc")
 BEFORE_0_4 = (*BEFORE_0_3, "0065cf7")
 BEFORE_0_9 = (*BEFORE_0_4, "7725e72")
+BEFORE_0_13 = (*BEFORE_0_9, "4f0f847")
 SINCE_0_4 = [release for release in RELEASES if release not in BEFORE_0_4]
 SINCE_0_9 = [release for release in RELEASES if release not in BEFORE_0_9]
+SINCE_0_13 = [release for release in RELEASES if release not in BEFORE_0_13]
 
 
 def unpack(release, directory):

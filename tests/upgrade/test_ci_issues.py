@@ -8,7 +8,7 @@ from tests.simulation.github import Stored
 from tests.upgrade.ci_stories import STORIES, Project, Recorded
 from tests.upgrade.machine import FIXTURES
 
-RELEASES = ("125679b", "0065cf7", "4f0f847")  # 7725e72 writes the same bytes as 0065cf7.
+RELEASES = ("125679b", "0065cf7", "4f0f847", "0e419dd")  # 7725e72 writes the same bytes as 0065cf7.
 FEWER = "several tests, then fewer"
 
 

@@ -94,6 +94,10 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
         ("0065cf7", ("rule", "pattern", "resolve", "erase", "job")),
         ("7725e72", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer")),
         ("4f0f847", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer", "warned")),
+        (
+            "0e419dd",
+            ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer", "warned", "labels"),
+        ),
     ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):

@@ -14,7 +14,14 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, Machine
-from tests.upgrade.record import SESSION, read_lifetimes, read_lists, read_occurrences, sign_group
+from tests.upgrade.record import (
+    SESSION,
+    read_lifetimes,
+    read_lists,
+    read_occurrences,
+    read_records,
+    sign_group,
+)
 from tests.upgrade.stored import RELEASES, unpack
 
 SAME = (
@@ -90,6 +97,17 @@ def check_part(old, new):
         assert new == old
 
 
+def check_faults(machine, before):
+    """The fault keeps its issue and its held errors, and the records keep all their fields."""
+    (old,), (new,) = before["faults"], machine.ask("faults")
+    names = ("error", "machine", "kind", "last_seen", "issue")
+    assert [new[name] for name in names] == [old[name] for name in names]
+    held = {row["signature"] for row in before["errors"] if row["reason"] == "HELD"}
+    assert held
+    assert {row["signature"] for row in machine.ask("errors") if row["reason"] == "HELD"} == held
+    check_part(before["records"], read_records(machine))
+
+
 @pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.long
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
@@ -119,6 +137,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
             assert [row["kept_matching"] for row in first.ask("errors?text=7042")] == [1]
         if "lifetimes" in before:
             check_part(before["lifetimes"], read_lifetimes(first))
+        if "faults" in before:
+            check_faults(first, before)
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(

@@ -1,6 +1,7 @@
 """The node reports a fault of its machine together with the evidence, and remembers it until it ends."""
 
 import time
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -12,8 +13,11 @@ from node.identity import UNKNOWN_USER
 from node.ingest import faults
 from node.ingest.delivery import Delivery, deliver, pack
 from node.store import StoreError, Trouble
-from tests.integration.kit import WINDOW, FakeClock, ingesting
+from node.store.database import open_writer
+from node.store.store import read_value
+from tests.integration.kit import WINDOW, FakeClock, ingesting, places_in
 from tests.sender import new_session, numbered
+from tests.upgrade.stored import SINCE_0_13, unpack
 
 ECC = {"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}
 NO_SPACE = {"type": "OSError", "message": "[Errno 28] No space left on device"}
@@ -205,3 +209,14 @@ async def test_a_node_that_starts_without_space_fails_the_check(tmp_path, machin
         assert await list_kinds(node) == [FaultKind.FULL_DISK]
         machine.disk = 40
         assert await list_kinds(node) == []
+
+
+@pytest.mark.parametrize("release", SINCE_0_13)
+async def test_a_fault_that_an_earlier_release_stored_outlasts_the_upgrade(release, tmp_path, machine):
+    (before,) = unpack(release, tmp_path / "old")["own_faults"]
+    state = (tmp_path / "old/worker/state").rename(places_in(tmp_path).directory)
+    with closing(open_writer(state / "state.db")) as db:
+        machine.boot = read_value(db, faults.STORED)["boot"]
+    async with running(tmp_path) as node:
+        (fault,) = await node.ingest.batcher.faults.list_faults()
+    assert (fault.kind.value, fault.evidence) == (before["kind"], before["evidence"])

@@ -66,7 +66,7 @@ def run(
     # A program that reports its own failure creates this file. Nobody can guess the name.
     reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
     # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
-    listener = DeploymentListener(learns_service=not service and not schedule)
+    relay.listener = listener = DeploymentListener(learns_service=not service and not schedule)
     variables = {REPORTED: reported, SHOWN: f"{reported}-shown", EXEC_VARIABLE: listener.token}
     # So Python prints its frames at a segfault. An empty value turns that off.
     variables["PYTHONFAULTHANDLER"] = os.environ.get("PYTHONFAULTHANDLER", "1")

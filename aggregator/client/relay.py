@@ -9,12 +9,15 @@ import os
 import select
 import stat
 import subprocess
+import time
 
 from aggregator.output.lines import Tail
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Protocol
+
+    from aggregator.client.deployment.listener import DeploymentListener
 
     class SilenceWatcher(Protocol):
         tick: float  # The relay calls `count_tick` after at most so many seconds without output.
@@ -38,6 +41,7 @@ class Relay:
     def __init__(self) -> None:
         self.tails = {OUTPUT: Tail(), ERRORS: Tail()}
         self.silence: SilenceWatcher | None = None
+        self.listener: DeploymentListener | None = None
         self.write_error = ""  # why standard output is incomplete
         self.stdout: int | None = None  # the argument for `Popen`
         self.stderr = subprocess.PIPE
@@ -68,6 +72,8 @@ class Relay:
             output = process.stdout.fileno() if process.stdout else None
             if output is not None:
                 poll.register(OUTPUT, 0)  # tells only that its reader has left
+            if self.listener and self.listener.socket:
+                poll.register(self.listener.socket, select.POLLIN)
 
             def close(source: int) -> None:
                 poll.unregister(source)
@@ -77,21 +83,26 @@ class Relay:
 
             def copy_ready(timeout: int | None) -> bool:
                 """Returns whether the command still runs."""
+                began = time.monotonic()
                 ready = dict(poll.poll(timeout))
+                self._take_announcements(ready)
                 for source, (_, target) in list(pipes.items()):
                     # A silent command such as `tail -f` must learn too that nobody reads.
                     is_open = self._copy(source, target) if source in ready else target not in ready
                     if not is_open:
                         close(source)
                 if self.silence and timeout and not ready and process.poll() is None:
-                    self.silence.count_tick(timeout / 1000, process.pid, is_output_open=output in pipes)
+                    # An announcement shortens the tick, but a suspension must not lengthen it.
+                    seconds = min(time.monotonic() - began, timeout / 1000)
+                    self.silence.count_tick(seconds, process.pid, is_output_open=output in pipes)
                 return process.poll() is None if ended is None else ended not in ready
 
             timeout = CHECK_MILLISECONDS if ended is None else None
             if self.silence:
                 tick = round(self.silence.tick * 1000)
                 timeout = min(tick, timeout or tick)
-            while (pipes or self.silence) and copy_ready(timeout):
+            # A command that has closed its outputs may still call `install()`.
+            while (pipes or self.silence or ended is not None) and copy_ready(timeout):
                 pass
             # The command's last words fit into its pipes. More comes from a process that it left behind.
             size = max((fcntl.fcntl(source, fcntl.F_GETPIPE_SZ) for source in pipes), default=0)
@@ -108,6 +119,11 @@ class Relay:
                     cwd="/",
                     start_new_session=True,
                 )
+
+    def _take_announcements(self, ready: dict[int, int]) -> None:
+        """Also remove the listener's socket from `ready`, because an announcement does not end a silence."""
+        if self.listener and self.listener.socket and ready.pop(self.listener.socket.fileno(), 0):
+            self.listener.receive()
 
     def _copy(self, source: int, target: int) -> bool:
         """Returns False if the pipe must be closed."""

@@ -83,8 +83,8 @@ CASES = {
     "a second call": (INSTALL + "install('worker')", "", ("worker", "", "")),
     "an earlier step": (INSTALL, f"{PYTHON} -c 'import aggregator as a; a.install(\"db\")'", LEARNED),
     "a grandchild": (INSTALL + GRANDCHILD, "", LEARNED),
-    "closed descriptors": ("os.closerange(0, 1024)\n" + INSTALL, "", LEARNED),
-    "invalid messages beyond the queue's size": (INVALID_MESSAGES, "exec >log 2>&1", LEARNED),
+    "closed descriptors": ("os.closerange(0, 1024)\n" + INSTALL, "exec >log 2>&1", LEARNED),
+    "invalid messages beyond the queue's size": (INVALID_MESSAGES, "", LEARNED),
     "our own command": ("", f"echo | {PYTHON} -m aggregator follow", ("run.sh", "", "")),
 }
 
@@ -118,6 +118,14 @@ def test_a_hang_and_a_later_kill_each_have_the_names_of_their_time(start, node):
     hang, kill = find("Hang")[0], find("run.sh")[0]
     assert (hang["message"], read_names(hang)) == ("no output from run.sh", LEARNED)
     assert read_names(kill) == ("embedder", "1.6.0", "")
+
+
+@pytest.mark.long
+def test_calls_of_install_do_not_end_a_silence(start, node):
+    code = f"import select\nwhile not select.select([0], [], [], 0.01)[0]: {INSTALL}"
+    with start(code, "--silence", "500ms") as process:
+        assert node.wait_records(1)[0]["type"] == "Hang"
+        finish(process)
 
 
 @pytest.mark.long

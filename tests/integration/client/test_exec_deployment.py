@@ -53,7 +53,7 @@ def start(tmp_path):
         return subprocess.Popen(
             [sys.executable, "-m", "aggregator", "exec", *options, "--", "sh", "run.sh"],
             cwd=tmp_path,
-            env=environment(tmp_path, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables),
+            env=environment(tmp_path, PYTHONPATH=f"{PATIENT}:{ROOT}") | variables,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
         )
@@ -131,7 +131,7 @@ def test_calls_of_install_do_not_end_a_silence(start, node):
 @pytest.mark.long
 def test_a_scheduled_job_keeps_its_identity_and_shares_its_service_with_its_error(start, tmp_path):
     """Only the service links the two, so that a monthly job gets an issue at its first failure."""
-    finish(start(INSTALL, "--every", "30d"))
+    finish(start(INSTALL, "--every", "30d", PYTHONPATH=str(ROOT)))  # No node runs, so do not wait.
     (path,) = (tmp_path / "spool").glob("*.check-in*")
     job = msgspec.json.decode(path.read_bytes())["check_in"]
     (spool,) = set(path.parent.iterdir()) - {path}

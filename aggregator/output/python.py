@@ -9,7 +9,7 @@ the library gives it.
 import re
 
 from aggregator import limits
-from aggregator.output import ray
+from aggregator.output import faulthandler, ray
 from aggregator.output.noise import is_closing, is_other
 from aggregator.output.raised import (
     AT,
@@ -141,6 +141,9 @@ class _Chain:
 
     def _ends_message(self, line: str) -> bool:
         if self._worker_lines and ray.ends_message(self._lines, line):
+            return True
+        # The program has logged this exception and crashed later, unless the message quotes another program's crash.
+        if line.startswith(faulthandler.START) and not self._lines[-1].rstrip().endswith(":"):
             return True
         is_full = len(self._lines) == self._worker_lines + MESSAGE_LINES
         return is_full or is_other(line) or is_ignored(line)

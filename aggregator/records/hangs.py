@@ -1,4 +1,4 @@
-"""Recognises the records that `expect_progress` and `exec --silence` send (see `aggregator.client.hang`)."""
+"""Recognises the hangs of `expect_progress`, `exec --silence` and gunicorn (see `aggregator.client.hang`)."""
 
 import re
 from typing import Any
@@ -18,8 +18,12 @@ def is_hang(record: ErrorRecord) -> bool:
 def describe_hang(record: ErrorRecord) -> str:
     """Say how long the program has waited. The limit is quoted only if it is a plain duration."""
     limit = str(record.context.get("limit"))
+    duration = limit if _LIMIT.fullmatch(limit) else "too long"
+    if record.context.get("ended_by") == "gunicorn":
+        text = f"gunicorn ended the worker, because it did not respond for {duration}."
+        return text if record.exceptions else f"{text} The worker could not report its stack trace."
     what = "program made no progress" if record.exceptions else "command printed nothing"
-    text = f"The {what} for {limit if _LIMIT.fullmatch(limit) else 'too long'}, and was left running."
+    text = f"The {what} for {duration}, and was left running."
     if record.exceptions and "rank" in record.machine_facts:
         text += " If ranks wait for each other, look first at the hang with the lowest count."
     return text

@@ -34,9 +34,12 @@ if TYPE_CHECKING:
 _FLAG = "_aggregator_is_reported"  # This attribute of a worker holds the shared byte.
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 _SEND_SECONDS = 2.0
+_ENDED_BY = {"ended_by": "gunicorn"}  # Other hangs leave their program running.
 _MASTER_LINES = (
     r"WORKER TIMEOUT |Worker \(pid:\d+\) (was sent|exited with) "
-    r"|Shutting down: |Reason: Worker failed to boot"  # Such a worker logs its own exception.
+    r"|Shutting down: |Reason: (Worker|App) failed to "  # Such a worker reports its own exception.
+    # The master tries to listen five times, and then logs a final error.
+    r"|Connection in use: |Invalid address: |connection to .* failed: |Retrying in "
 )
 
 
@@ -73,13 +76,17 @@ class Gunicorn:
         if _has_recent_heartbeat(worker):  # Somebody other than the master has sent the signal.
             self._report_death(-signal.SIGABRT)
         elif not _waits_for_request(frames):
-            report_stall(self._client, Circumstances(""), worker.cfg.timeout, frames, [])
+            circumstances = Circumstances("")
+            circumstances.context |= _ENDED_BY
+            report_stall(self._client, circumstances, worker.cfg.timeout, frames, [])
         self._client.worker.send_now(_SEND_SECONDS)
         _mark_reported(worker)
 
     def _on_own_exit(self, _master: Any, worker: Any) -> None:
         """gunicorn logs the exception that ends a worker, and then raises `SystemExit`."""
         cause = getattr(sys.exception(), "__context__", None)
+        if type(cause).__name__ == "AppImportError":  # gunicorn only prints this exception.
+            self._client.hooks.capture("logging", cause)
         if cause is not None and find_report(cause):
             _mark_reported(worker)
 
@@ -116,7 +123,10 @@ class Gunicorn:
 
     def _report_timeout(self, worker: Any) -> None:
         _mark_reported(worker)
-        subject, context = self._name_worker(), {"limit": describe_limit(worker.cfg.timeout)}
+        subject, context = (
+            self._name_worker(),
+            {"limit": describe_limit(worker.cfg.timeout), **_ENDED_BY},
+        )
         report_hang(self._client, f"{subject} timed out", subject, context=context)
 
     def _report_death(self, status: int) -> None:

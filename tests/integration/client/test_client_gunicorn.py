@@ -7,8 +7,12 @@ import signal
 import sys
 from collections import Counter
 
+import msgspec
 import pytest
 
+from aggregator.records.hangs import describe_hang
+from aggregator.records.record import ErrorRecord
+from tests.integration.client.reports import count
 from tests.integration.client.servers import Server
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import SECONDS
@@ -100,7 +104,8 @@ def test_timeout_is_one_hang_with_the_route_and_the_stack(tmp_path, files):
     assert count_titles(node) == {"Hang: no progress in shop.collect_rows": 1}
     (record,) = node.records
     assert record["context"]["request"] == {"method": "GET", "route": "/export/<int:year>"}
-    assert record["context"]["limit"] == "10m"
+    sentence = describe_hang(msgspec.convert(record, ErrorRecord))
+    assert sentence == "gunicorn ended the worker, because it did not respond for 10m."
     assert record["logs"][-1].endswith("exporting a year")
 
 
@@ -138,7 +143,18 @@ def test_idle_client_recycling_reload_and_stop_report_nothing(tmp_path):
 
 
 @pytest.mark.long
-def test_worker_that_fails_to_boot_is_one_error(tmp_path):
-    with FakeNode(tmp_path / "ingest.sock") as node, serve(tmp_path, app="import absent") as server:
-        assert server.process.wait(SECONDS) == 3
-    assert [each["type"] for each in node.records] == ["ModuleNotFoundError"]
+@pytest.mark.parametrize(
+    ("app", "error"), [("import absent", "ModuleNotFoundError"), ("", "AppImportError")]
+)
+def test_worker_that_fails_to_boot_is_one_error(tmp_path, app, error):
+    with FakeNode(tmp_path / "ingest.sock") as node, serve(tmp_path, app=app) as server:
+        assert server.process.wait(SECONDS) in (3, 4)
+    assert [each["type"] for each in node.records] == [error]
+
+
+@pytest.mark.long
+def test_address_that_cannot_be_used_is_one_error(tmp_path):
+    settings = f"{INSTALL}import time\ntime.sleep = lambda _: None\nbind = 'unix:absent/web.sock'"
+    with FakeNode(tmp_path / "ingest.sock") as node, serve(tmp_path, settings=settings) as server:
+        assert server.process.wait(SECONDS) == 1
+    assert count(node.records) == {"Can't connect to absent/web.sock": 1}

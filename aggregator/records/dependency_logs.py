@@ -11,6 +11,7 @@ import re
 
 from msgspec.structs import replace
 
+from aggregator.output.http_status import find_status
 from aggregator.records.breadcrumbs import LINE_HEAD, outline_query, outline_request
 from aggregator.records.record import MESSAGE, ErrorRecord
 from aggregator.records.sentry_message import GAP
@@ -19,7 +20,7 @@ OMITTED = "…"
 
 # Each name also covers the loggers below it.
 _LOGGERS = (
-    *("celery", "kombu", "dramatiq", "rq.worker", "scrapy"),
+    *("asyncio", "celery", "kombu", "dramatiq", "rq.worker", "scrapy"),
     *("sqlalchemy", "django.db.backends"),
     *("urllib3", "httpcore", "httpcore2", "botocore", "boto3", "s3transfer"),
     *("aiohttp.access", "gunicorn.access", "hypercorn.access", "tornado.access", "uvicorn.access"),
@@ -40,6 +41,10 @@ _REQUEST = re.compile(
     r'(?:\A(?P<origin>https?://\S{1,300}+) )?"(?:\x1b\[\d{1,2}m){0,3}(?P<method>[A-Z]{3,7}) '
     r'\S{1,2000}+ HTTP/[^\s"]{1,12}+" (?P<status>\d{3})\b'
 )
+_TORNADO_FORMAT = "%d %s %.2fms"
+_TORNADO_REQUEST = re.compile(r"\A(?P<status>\d{3}) (?P<method>[A-Z]{3,7}) ")
+_HTTPX_LINE = re.compile(rf"\A{_HTTPX_REQUEST}[A-Z]{{3,7}} ")
+_DJANGO_DURATION = re.compile(r"\A\(\d{1,6}\.\d{3}\) ")
 # The outline of SQL keeps unquoted words, so a sentence such as `Update from Ada` must not pass for SQL.
 _SQL = re.compile(
     r"\A\s*+(?:SELECT\s.{1,2000}?\sFROM\s|INSERT INTO\s|UPDATE \S{1,200}+\s++SET\s|DELETE FROM\s)",
@@ -81,7 +86,10 @@ def outline_message(record: ErrorRecord) -> str:
         format = _read_format_from_fingerprint(record)
     if format is None:
         return record.message
-    return _outline_text(record.message, format) or "logged by a dependency"
+    outline = _outline_text(record.message, format) or "logged by a dependency"
+    # Each HTTP status is a separate error, so the titles must differ, too.
+    status = find_status(record.message, outline)
+    return f"{outline} (HTTP {status})" if status else outline
 
 
 def outline_logged(record: ErrorRecord) -> str:
@@ -140,7 +148,8 @@ def _outline_line(line: str, format: str | None, *, is_marked: bool) -> str | No
     if head is None or (is_marked and not _CLOCK.match(line)):
         return line if format is None else None
     text = line[head.end() :]
-    if format is None and not text.startswith(_HTTPX_REQUEST):
+    is_request = _HTTPX_LINE.match(text) if is_marked else text.startswith(_HTTPX_REQUEST)
+    if format is None and not is_request:
         return line
     outline = _outline_text(text, format or "", head["category"])
     return head[0] + outline if outline else None
@@ -151,6 +160,10 @@ def _outline_text(text: str, format: str, logger: str = "") -> str:
         return text
     if text.startswith(_HTTPX_REQUEST):
         return outline_request(text)
+    if format == _TORNADO_FORMAT and (request := _TORNADO_REQUEST.match(text)):
+        return f"{request['method']} answered with HTTP {request['status']}"
+    if logger == "django.db.backends" and (duration := _DJANGO_DURATION.match(text)):
+        return outline_query(text[duration.end() :].partition("; args=")[0])
     if outline := _outline_format(format):
         return outline
     if request := _REQUEST.search(text):

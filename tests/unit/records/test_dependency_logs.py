@@ -24,6 +24,9 @@ MARKED = [
     ("item Ada", "item {name}", "item …"),
     ("use %s here", "use %s here", "use %s here"),
     ("item Ada", "", ""),
+    ("HTTP Request: started for Ada", None, "HTTP Request: started for Ada"),
+    ('HTTP Request: GET http://crm/Ada "HTTP/1.1 200 OK"', None, "GET http://crm 200"),
+    ("503 GET /Ada (::1) 0.49ms", "%d %s %.2fms", "GET answered with HTTP 503"),
     ("Ada: 7", "%s: %d", ""),
     ("Update from Ada", "", ""),
     ("DELETE /people/Ada", "", ""),
@@ -36,6 +39,7 @@ MARKED = [
 UNMARKED = [
     ("scrapy.core.scraper: Scraped Ada", ""),
     ("celery.worker: body Ada", ""),
+    ("asyncio: Exception in callback greet('Ada')", ""),
     ("shop.send_code: Received args=('Ada',) kwargs={}.", ""),
     ("celery.redirected: Ada", "celery.redirected: Ada"),
     ("celery_tasks: Ada", "celery_tasks: Ada"),
@@ -95,6 +99,13 @@ def test_mark_changes_the_title_and_keeps_the_signature():
     assert "Ada" not in f"{sign(marked).title} {publish(marked)}"
 
 
+def test_title_of_a_marked_error_keeps_its_http_status():
+    record = ErrorRecord(
+        message="gave up on Ada: 503 Service Unavailable", message_format="gave up on %s: %s"
+    )
+    assert sign(record).title.endswith("gave up on …: … (HTTP 503)")
+
+
 def test_log_call_of_a_known_logger_loses_its_arguments_in_an_sdk_event():
     exception = {"exception": {"values": [{"type": "KeyError", "value": "'town'"}]}}
     for format in ("gave up on %s", "task failed: %s"):
@@ -113,3 +124,11 @@ def test_stored_log_call_is_recognised_by_its_fingerprint():
         fingerprint = ["gave up on %s", "scrapy.retry.run"]
         record = ErrorRecord(message="gave up on Ada", exceptions=[call], fingerprint=fingerprint)
         assert publish(record).message == message
+
+
+def test_query_of_django_keeps_its_outline():
+    head = f"{HEAD}django.db.backends: "
+    for value in ("Ada", "Ada; args=Ada"):
+        line = f"{head}(0.001) SELECT a FROM t WHERE b = '{value}'; args=(Ada,); alias=default"
+        record = ErrorRecord(message="failed", logs=[line], log_formats=["(%.3f) %s; args=%s; alias=%s"])
+        assert publish(record).logs == [f"{head}SELECT a FROM t WHERE b = '[masked]'"]

@@ -162,7 +162,8 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
             return problem(
                 check,
                 found,
-                f"create a new one at {page_of_tokens(case)}, and give it to the node: {LOG_IN}",
+                f"create a new one at {page_of_tokens(case)}, and give it to the node: {LOG_IN} "
+                "(a renewed login of `gh` needs no restart)",
                 name,
             )
         case Reason.REPOSITORY_MISSING:

@@ -36,9 +36,17 @@ from node.cli.errors.occurrences import detail_parts
 from node.cli.tables import BOLD, fields, paint, table, wrap_fields
 
 MEMBERS = 10  # `show` prints this many members of a pattern.
-LOG_LINES = 10  # `show` prints this many log lines.
+LOG_LINES = 10  # `show` prints this many log lines of an error, and all lines of an occurrence.
 _EXAMPLE = "One occurrence as an example (the newest ones are listed at the end)"
 _OCCURRENCES = 5  # `show` lists this many of the newest occurrences.
+
+
+def _log_text(logs: list[str], *, is_whole: bool) -> str:
+    shown = logs if is_whole else logs[-LOG_LINES:]
+    heading = paint("Log", BOLD)
+    if len(shown) < len(logs):
+        heading += f" (last {len(shown)} of {len(logs)} lines; `aggregator show OCCURRENCE` prints all)"
+    return "\n".join([heading, *(line and safe(line) for line in shown)])
 
 
 def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]:
@@ -127,8 +135,7 @@ def detail_text(detail: Detail) -> str:
         if advice := advise(record):
             parts.append(textwrap.fill(advice, LINE, break_on_hyphens=False))
         if record.logs:
-            logs = (line and safe(line) for line in record.logs[-LOG_LINES:])
-            parts.append("\n".join([paint("Log", BOLD), *logs]))
+            parts.append(_log_text(record.logs, is_whole=bool(detail.opened)))
         # as literals, because a process id is not a count
         context = list_context(record)
         parts.append(fields((key, literal(value)) for key, value in context.items() if key != "env"))

@@ -8,6 +8,7 @@ from aggregator.pulls.fixers.engine import describe
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from node.cli.command import Cli
+from node.cli.errors.detail import detail_text
 from node.cli.errors.mcp import Tools
 from tests import forked
 from tests.fleet.shop import eventually
@@ -24,6 +25,8 @@ sys.path.append("site-packages")
 import mill
 aggregator.install("shop")
 logging.warning("opening %s", "early")
+for number in range(10):
+    logging.warning("sack %s", number)
 mill.grind("Lovelace")
 assert aggregator.flush(60)
 """
@@ -58,6 +61,10 @@ def test_value_that_a_dependency_logs_takes_no_way_out_of_the_fleet(start, shop,
         record = msgspec.convert(cli.node.show(name).records[0], ErrorRecord)
         assert "Lovelace" in record.logs[-1]
         eventually(lambda id=record.id: '"message"' in tools.search_errors(id), "the occurrence")
+        detail = cli.node.show(name)
+        assert f"(last 10 of {len(record.logs)} lines" in detail_text(detail)
+        (found,) = node.cli("errors", record.id)
+        assert "opening early" in detail_text(cli.node.show(found["occurrences"][0]["name"]))
         published += tools.show_error(name), tools.explain_error(name), tools.search_errors(record.id)
         published.append(describe(select_public(record, everything=False), ("pytest",)))
 

@@ -19,12 +19,12 @@ from aggregator.client.cgroup import count_memory_kills
 from aggregator.client.deployment.announcement import EXEC_VARIABLE
 from aggregator.client.deployment.listener import DeploymentListener
 from aggregator.client.exit_status import BY_SIGNAL, REPORTED, as_exit_status, take_status
-from aggregator.client.relay import ERRORS, OUTPUT, Relay, write_all
+from aggregator.client.relay import ERRORS, OUTPUT, Relay, print_line
 from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Container, Mapping, Sequence
     from types import FrameType
 
     from aggregator.client.main_process import MainProcess
@@ -56,88 +56,129 @@ def run(
     `schedule` has the options of a scheduled job (see `check_in`). Then the node hears of each run, however it ends.
     `silence` is a duration. If the command prints nothing for that long, a hang is reported.
     """
-    name = arguments[0]
-    relay = Relay()
-    unit = _find_unit()
-    problem = ""  # a reason that the command cannot give itself
-    started = time.monotonic()
-    kills = count_memory_kills()
-    terminations: list[float] = []  # when SIGTERM came, in Unix seconds
-    # A program that reports its own failure creates this file. Nobody can guess the name.
-    reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
-    # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
-    relay.listener = listener = DeploymentListener(learns_service=not service and not schedule)
-    variables = {REPORTED: reported, SHOWN: f"{reported}-shown", EXEC_VARIABLE: listener.token}
-    # So Python prints its frames at a segfault. An empty value turns that off.
-    variables["PYTHONFAULTHANDLER"] = os.environ.get("PYTHONFAULTHANDLER", "1")
-    if silence is not None:
-        from aggregator.client.silence import watch_silence
+    command = _Command(arguments, service, is_scheduled=bool(schedule))
+    command.run(silence)
+    command.report(severity)
+    if schedule:
+        command.check_in(schedule)
+    if command.own_status < 0:
+        from aggregator.client.main_process import end_by_signal
 
-        watch_silence(silence, arguments, service, relay, _print, listener.read_names)
-        variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
-    try:
-        status = _run(arguments, relay, variables, unit, terminations)
-    except OSError as error:
-        if error.filename is None:  # no descriptor, process or memory left
-            raise
-        _print(f"{name}: {error.strerror}")
-        problem = f"{os.path.basename(name)}: {_explain_start(name, error)}"
-        status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
-    finally:
-        listener.close()
-    if relay.write_error:  # the command may believe that all was written
-        problem = f"cannot write standard output: {relay.write_error}"
-        _print(problem)
-        status = 1 if status in (0, -signal.SIGPIPE) else status
-    seconds = time.monotonic() - started
-    exit_status = as_exit_status(status)
-    # systemd would take SIGPIPE for a clean stop, and not restart the service.
-    own_status = status if unit and status != -signal.SIGPIPE else exit_status
-    is_reported = take_status(reported) == exit_status
-    shown = take_names(variables[SHOWN])
-    if exit_status == BY_SIGNAL + signal.SIGTERM:
-        terminations.append(time.time())
-    is_stopped = _was_stopped(status, unit)
-    if status and (not is_stopped or (terminations and _may_be_slurm(relay))):
+        _hand_over_reports()  # A signal skips `atexit`.
+        end_by_signal(-command.own_status)
+    return as_exit_status(command.status)
+
+
+class _Command:
+    """One run of a command. Call `run` first. The other methods raise nothing, because the exit status matters more."""
+
+    def __init__(self, arguments: Sequence[str], service: str | None, *, is_scheduled: bool) -> None:
+        self.status = 0  # A negative status is the signal that ended the command.
+        self._arguments, self._name, self._service = arguments, arguments[0], service
+        self._relay = Relay()
+        self._unit = _find_unit()
+        self._problem = ""  # This is a reason that the command cannot give itself.
+        self._seconds = 0.0
+        self._earlier_kills = count_memory_kills()
+        self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
+        # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
+        self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
+        self._relay.listener = self._listener
+        # A program that reports its own failure creates this file. Nobody can guess the name.
+        reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
+        self._variables = {
+            REPORTED: reported,
+            SHOWN: f"{reported}-shown",
+            EXEC_VARIABLE: self._listener.token,
+            # So Python prints its frames at a segfault. An empty value turns that off.
+            "PYTHONFAULTHANDLER": os.environ.get("PYTHONFAULTHANDLER", "1"),
+        }
+
+    @property
+    def own_status(self) -> int:
+        """How this process must end. systemd would take SIGPIPE for a clean stop, and not restart the service."""
+        keeps_signal = self._unit and self.status != -signal.SIGPIPE
+        return self.status if keeps_signal else as_exit_status(self.status)
+
+    def run(self, silence: str | None) -> None:
+        arguments, relay, variables = self._arguments, self._relay, self._variables
+        started = time.monotonic()
+        if silence is not None:
+            from aggregator.client.silence import watch_silence
+
+            watch_silence(
+                silence, arguments, self._service, relay, print_line, self._listener.read_names
+            )
+            variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
+        try:
+            self.status = _run(arguments, relay, variables, self._unit, self._terminations)
+        except OSError as error:
+            if error.filename is None:  # no descriptor, process or memory left
+                raise
+            print_line(f"{self._name}: {error.strerror}")
+            self._problem = f"{os.path.basename(self._name)}: {_explain_start(self._name, error)}"
+            self.status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
+        finally:
+            self._listener.close()
+        if relay.write_error:  # the command may believe that all was written
+            self._problem = f"cannot write standard output: {relay.write_error}"
+            print_line(self._problem)
+            self.status = 1 if self.status in (0, -signal.SIGPIPE) else self.status
+        self._seconds = time.monotonic() - started
+        if as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
+            self._terminations.append(time.time())
+
+    def report(self, severity: str | None) -> None:
+        """Report how the command has ended, if it has failed."""
+        is_reported = take_status(self._variables[REPORTED]) == as_exit_status(self.status)
+        shown = take_names(self._variables[SHOWN])
+        is_stopped = _was_stopped(self.status, self._unit)
+        if not self.status or (is_stopped and not (self._terminations and _may_be_slurm(self._relay))):
+            return
         try:
             if is_reported:
                 from aggregator.client.reported import mark_reported
 
-                mark_reported(own_status)  # another `aggregator exec` may have started this one
+                mark_reported(self.own_status)  # another `aggregator exec` may have started this one
             else:
-                from aggregator.client.job import Job, read_outputs, report_job
-                from aggregator.client.slurm_job import find_end
-                from aggregator.output.slurm import KILLS
+                self._report_failure(severity, shown, is_stopped)
+        except Exception as error:
+            print_line(f"could not report how {self._name} ended: {type(error).__name__}: {error}")
 
-                errors, output = relay.tails[ERRORS].lines(), relay.tails[OUTPUT].lines()
-                failure = read_outputs(errors, output, relay.is_mixed)
-                if problem:
-                    failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
-                job = Job(arguments, status, seconds, count_memory_kills() > kills, [*output, *errors])
-                job = job._replace(learned=listener.read_names())
-                end = find_end(job, failure, min(terminations, default=None))
-                if end in KILLS:
-                    report_job(job._replace(kill=end), failure, service, severity, own_status)
-                elif not end and not is_stopped:
-                    rest = leave_out_shown(failure, shown, status)
-                    report_job(job, rest or failure, service, severity, own_status, is_counted=not rest)
-        except Exception as error:  # the exit status matters more
-            _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
-    if schedule:
+    def _report_failure(self, severity: str | None, shown: Container[str], is_stopped: bool) -> None:
+        from aggregator.client.job import Job, read_outputs, report_job
+        from aggregator.client.slurm_job import find_end
+        from aggregator.output.slurm import KILLS
+
+        errors, output = self._relay.tails[ERRORS].lines(), self._relay.tails[OUTPUT].lines()
+        failure = read_outputs(errors, output, self._relay.is_mixed)
+        if problem := self._problem:
+            failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
+        ran_out_of_memory = count_memory_kills() > self._earlier_kills
+        job = Job(self._arguments, self.status, self._seconds, ran_out_of_memory, [*output, *errors])
+        job = job._replace(learned=self._listener.read_names())
+        end = find_end(job, failure, min(self._terminations, default=None))
+        if end in KILLS:
+            report_job(job._replace(kill=end), failure, self._service, severity, self.own_status)
+        elif not end and not is_stopped:
+            rest = leave_out_shown(failure, shown, self.status)
+            report_job(
+                job, rest or failure, self._service, severity, self.own_status, is_counted=not rest
+            )
+
+    def check_in(self, schedule: Mapping[str, str]) -> None:
         try:
             from aggregator.client.check_in import check_in
 
-            if line := check_in(arguments, service, schedule, status, seconds):
-                _print(line)
-        except Exception as error:  # the exit status matters more
-            _print(f"could not report that {name} ran: {type(error).__name__}: {error}")
-    if own_status < 0:
-        from aggregator.client.main_process import end_by_signal
+            if line := check_in(self._arguments, self._service, schedule, self.status, self._seconds):
+                print_line(line)
+        except Exception as error:
+            print_line(f"could not report that {self._name} ran: {type(error).__name__}: {error}")
 
-        if api := sys.modules.get("aggregator.client.api"):
-            api.uninstall()  # A signal skips `atexit`, so the report must be handed over now.
-        end_by_signal(-own_status)
-    return exit_status
+
+def _hand_over_reports() -> None:
+    if api := sys.modules.get("aggregator.client.api"):
+        api.uninstall()
 
 
 def _find_unit() -> MainProcess | None:
@@ -200,7 +241,7 @@ def _run(
         try:
             relay.run(process)
         except Exception as error:  # the command runs on
-            _print(f"lost the output of {arguments[0]}: {type(error).__name__}: {error}")
+            print_line(f"lost the output of {arguments[0]}: {type(error).__name__}: {error}")
         return process.wait()
 
 
@@ -226,8 +267,3 @@ def _start(
     # Like shells, run a script without `#!` as a shell script.
     script, *rest = arguments
     return _start(["/bin/sh", shutil.which(script) or script, *rest], relay, variables, unit)
-
-
-def _print(message: str) -> None:
-    with contextlib.suppress(OSError):
-        write_all(ERRORS, f"aggregator exec: {message}\n".encode(errors="replace"))

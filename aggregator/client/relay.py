@@ -149,3 +149,9 @@ def write_all(target: int, data: bytes) -> None:
             data = data[os.write(target, data) :]
         except BlockingIOError:  # the parent process made it non-blocking
             select.select((), (target,), ())
+
+
+def print_line(message: str) -> None:
+    """Print a message of `exec` itself. Standard error may be closed, or on a full disk."""
+    with contextlib.suppress(OSError):
+        write_all(ERRORS, f"aggregator exec: {message}\n".encode(errors="replace"))

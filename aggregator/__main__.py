@@ -36,7 +36,13 @@ For a scheduled job, the fleet also reports an error if a run is missing:
 """
 SCHEDULE = ("--every", "--schedule", "--grace", "--name")
 IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it
-EXTRAS = {"ci analyze": "ci", "ci report": "ci", "ci template": "ci", "mcp": "mcp"}  # all others: node
+EXTRAS = {"ci analyze": "ci", "ci report": "ci", "ci template": "ci", "mcp": "mcp"}
+EXTRAS |= {"machines check": "light", "machines clear": "light"}
+# These commands work on a light node. All other commands need the extra `node`.
+LIGHT_COMMANDS = (
+    *("node", "join", "report", "status", "doctor", "reload", "config", "units", "backup", "restore"),
+    *("errors", "show", "occurrences", "stats", "patterns"),
+)
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
 
 
@@ -70,12 +76,21 @@ def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
         for before, word in zip(("", *arguments), arguments, strict=False)
         if not word.startswith("-") and before not in ("--config", "--socket")
     ]
-    extra = EXTRAS.get(" ".join(words[:2]), "node")
+    # A light command may still need more, as `doctor --live` does.
+    needs_light = words and words[0] in LIGHT_COMMANDS and not has_light_extra()
+    extra = EXTRAS.get(" ".join(words[:2]), "light" if needs_light else "node")
     how = "the node: run `make venv`" if extra == "node" else f"it: run `pip install '.[{extra}]'`"
+    for_full = ", or [node] for a full node" if extra == "light" else ""
     return (
-        f"aggregator: this command needs the extra [{extra}] ({error}). "
+        f"aggregator: this command needs the extra [{extra}]{for_full} ({error}). "
         f"To install {how} in a clone of error-aggregator (docs/reference/install.md)"
     )
+
+
+def has_light_extra() -> bool:
+    from importlib.util import find_spec
+
+    return all(map(find_spec, ("trio", "msgspec", "noise", "cronsim", "hypercorn")))
 
 
 def prefer_installed_modules() -> None:

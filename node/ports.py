@@ -13,6 +13,7 @@ import trio
 
 from node.api.on_demand import Serve, serve_on_demand
 from node.config import Places, SetupError
+from node.config.extras import require_node_extra
 from node.config.live import LiveSettings
 from node.config.schema import value_of
 from node.http_server import HttpServer
@@ -127,6 +128,7 @@ async def _serve_address(
             trouble = ""
             try:
                 if address:
+                    require_node_extra("the port for SDKs")
                     sentry.load_key()
                     bound = bind_port(address, setting) if is_remote else open_port(address, passed)
                     await nursery.start(HttpServer(sentry.answer, is_remote=is_remote).run, bound)

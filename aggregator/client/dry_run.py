@@ -17,7 +17,7 @@ from aggregator.output.traces import find_last_trace
 ERRORS = 5_000  # further ones are counted together
 NEWS = 20  # rows that are printed at one time while the log is open
 TITLE_CHARS = 200
-ROUGH = "The grouping is approximate, because the extra [node] is not installed."
+ROUGH = "The grouping is approximate, because the extra [light] is not installed."
 
 # An error's name and title, and the names that it replaces.
 Named = tuple[Hashable, str, list[str]]

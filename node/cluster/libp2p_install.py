@@ -15,6 +15,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from node.config import SetupError
+from node.config.extras import INSTALL_NODE, has_node_extra
 
 VERSION = "0.8.1"  # This must equal the version in pyproject.toml.
 
@@ -48,7 +49,12 @@ def make_install_command() -> str:
 
 
 def require_libp2p() -> None:
-    """Raise `SetupError` if a full node cannot use libp2p. The last line of its message is the command."""
+    """Raise `SetupError` if a full node lacks its extra or libp2p. For libp2p, the message ends with the command."""
+    if not has_node_extra():
+        raise SetupError(
+            f"a full node needs the extra [node]: {INSTALL_NODE}. "
+            "To run a light node instead, join with an invitation from `aggregator invite --light`"
+        )
     if problem := find_libp2p_problem():
         raise SetupError(
             f"{problem}.\nRun this command, and then try again:\n  {make_install_command()}"

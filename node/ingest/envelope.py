@@ -9,18 +9,20 @@ import zlib
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import aclosing, suppress
 from functools import partial
+from importlib import import_module
+from importlib.util import find_spec
 from itertools import islice
 from typing import Any
 from urllib.parse import unquote
 
-import brotli as untyped
 import msgspec
 import trio
 
 from aggregator.text import UNREADABLE
 from node.http_server import BadRequest, Request
 
-brotli: Any = untyped
+# The extra `light` lacks Brotli, but then the port for SDKs stays closed.
+brotli: Any = import_module("brotli") if find_spec("brotli") else None
 PIECE = 32 * 1024  # bytes that are decompressed at once
 THREAD_PIECES = 8  # that a thread decompresses at once
 BODY_BYTES = 20 * 1024 * 1024  # of a request

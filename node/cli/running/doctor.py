@@ -12,13 +12,13 @@ from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, 
 from node.api.schemas.status import Finding
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
 from node.cli.fleet.role import why_file_is_not_full
-from node.cli.running.doctor_live import doctor_live
 from node.cli.tables import paint, safe, wrap
 from node.clock import SystemClock
+from node.cluster import fleet_file
 from node.config import ConfigError
+from node.config.extras import has_node_extra
 from node.config.live import LiveSettings
 from node.config.load import SYSTEM_RUNTIME
-from node.github.access import GitHubAccess
 from node.ops.doctor import case, examine, make_case
 from node.ops.doctor.case import ok, problem, unknown
 from node.ops.doctor.light import examine_light_machine
@@ -42,6 +42,8 @@ def doctor(
     if model and (offline or live is not None):
         raise Usage("--model contacts the model, and nothing else: leave out --offline and --live")
     if live is not None or yes:
+        from node.cli.running.doctor_live import doctor_live  # It needs the extra `node`.
+
         return doctor_live(cli, live, yes=yes, offline=offline)
     found = examine_models(cli) if model else find_problems(cli, offline)
     has_problem = any(each.state == case.PROBLEM for each in found)
@@ -123,10 +125,18 @@ def _silence_log() -> None:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
 
 
+def _would_be_light(cli: Cli) -> bool:
+    if os.path.exists(cli.places.directory / fleet_file.NAME):
+        return bool(why_file_is_not_full(cli))
+    return not has_node_extra()
+
+
 async def examine_offline(cli: Cli, offline: bool) -> list[Finding]:
     _silence_log()
-    if why_file_is_not_full(cli):
+    if _would_be_light(cli):
         return await examine_light_machine(cli.loaded, cli.environment, cli.places)
+    from node.github.access import GitHubAccess  # It needs the extra `node`.
+
     access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
     await access.find_token()
     return await examine(make_case(access, cli.places, offline))

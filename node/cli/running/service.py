@@ -4,14 +4,15 @@ import os
 import shutil
 import sys
 from contextlib import suppress
-from importlib.util import find_spec
 from pathlib import Path
 
+from aggregator.__main__ import has_light_extra
 from aggregator.client.unit_choice import DROP_IN, WATCHER, is_any_enabled
 from node.cli.command import Answer, Cli, Problem
 from node.cli.running.units import UNITS, fill_unit, find_folder, run_program, systemctl
 from node.cluster.libp2p_install import require_libp2p
 from node.config.edit import sample
+from node.config.extras import has_node_extra
 from node.config.load import SYSTEM_FILE
 
 BOOTED = Path("/run/systemd/system")  # absent while an image is built
@@ -24,9 +25,10 @@ CONF = "error-aggregator.conf"
 
 def install(cli: Cli, user: bool = False) -> Answer:
     # The service could never start. `__main__` names the missing extra.
-    if find_spec("multiaddr") is None:
-        raise ModuleNotFoundError("No module named 'multiaddr'")
-    require_libp2p()
+    if not has_light_extra():
+        raise ModuleNotFoundError("the node's packages are missing")
+    if has_node_extra():
+        require_libp2p()
     if not user:
         _require_root()
         for path in (Path(sys.executable), Path(sys.executable).resolve(), UNITS.resolve()):

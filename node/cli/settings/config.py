@@ -29,6 +29,7 @@ from node.cli.settings.fleet_settings import (
 from node.cli.tables import literal, safe, table
 from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values
+from node.config.extras import require_node_extra
 from node.config.fleet import REPOSITORY, SHARED
 from node.config.given import forget_given
 from node.config.load import (
@@ -262,6 +263,7 @@ def enable_sentry(cli: Cli, sentry: bool = True, otlp: bool = False) -> Answer:
     from node.ingest.sentry import hash_key, load_key  # takes a moment
     from node.ingest.sockets import SocketError, bind_loopback
 
+    require_node_extra("the port for SDKs")
     address = cli.loaded.config.sentry.listen
     if not address:
         address = SENTRY_ADDRESS

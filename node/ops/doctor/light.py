@@ -12,6 +12,7 @@ from node.api.fleet.own_status import find_losses
 from node.api.light_state import find_troubles
 from node.api.schemas.status import Finding
 from node.api.services import LightServices
+from node.cluster import fleet_file
 from node.cluster.fleet_file import NODE_KEY, FleetFile, load_fleet
 from node.cluster.light.admission import call_full_nodes
 from node.config import Loaded, Places
@@ -26,6 +27,7 @@ from node.store.delivery import read_addresses
 
 CHECK = "machines"
 NAMED = 3  # addresses that do not answer
+NO_FLEET = "this machine is not in a fleet", "aggregator join"
 ONLY_ONE = "only one full node is reachable, so errors wait here whenever it is down"
 ADD_ONE = "run a second full node, and open its port for this machine"
 
@@ -74,12 +76,14 @@ async def check_full_nodes(case: Case) -> list[Finding]:
         identity = load(key)
         fleet = load_fleet(case.places.directory, identity.peer)
     except FileNotFoundError:
+        if not key.with_name(fleet_file.NAME).exists():
+            return [unknown(CHECK, *NO_FLEET)]
         return [problem(CHECK, "is missing", "restore it, or join again", str(key))]
     except IdentityError as error:
         found, _, remedy = str(error).rpartition(": ")
         return [problem(CHECK, found, remedy)]
     if fleet is None:
-        return [unknown(CHECK, "this machine is not in a fleet", "aggregator join")]
+        return [unknown(CHECK, *NO_FLEET)]
     learned = await trio.to_thread.run_sync(read_addresses, key.with_name(NAME), identity.peer)
     seeds = [*case.config.network.seeds, *fleet.seeds, *learned]
     return [describe_calls(await call_all(replace(fleet, seeds=seeds), identity))]

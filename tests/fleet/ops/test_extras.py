@@ -18,6 +18,7 @@ from aggregator.ci.template import make_template
 from tests.fleet.filing_node import BY_HAND, FilingNode
 from tests.fleet.founding import CONFIG, HOST, cli, listening, reserve
 from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess, environment_in
+from tests.fleet.light_extra import as_node_program
 from tests.fleet.shop import eventually
 from tests.fleet.wheels import build_project, link_dependencies
 from tests.fleet.workflows import Workflows, failing
@@ -89,7 +90,8 @@ def user(tmp_path, wheel):
 
 def test_every_extra_for_users_has_a_test_here():
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
-    assert extras.keys() - {"dev", "fuzz"} == {"ci", "libp2p", "mcp", "node"}
+    assert extras.keys() - {"dev", "fuzz"} == {"ci", "libp2p", "light", "mcp", "node"}
+    assert set(extras["light"]) < set(extras["node"])  # `test_light_extra.py` runs this extra.
 
 
 def test_without_an_extra_errors_are_reported_and_other_commands_name_their_extra(user, tmp_path):
@@ -108,7 +110,9 @@ def test_without_an_extra_errors_are_reported_and_other_commands_name_their_extr
         "init": "node",
         "ci": "node",
         "completion bash": "node",
-        "errors mcp": "node",
+        "errors mcp": "light",
+        "node": "light",
+        "machines check": "light",
         "ci analyze -": "ci",
         "--config mcp ci --json report --run 1": "ci",
         "--socket=x mcp": "mcp",
@@ -144,7 +148,7 @@ def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop
     assert "test_total" in user.run(f"aggregator ci analyze --run {red['html_url']}", **variables)
     user.run("mkdir -p .github/workflows; echo '{name: CI, on: push}' > .github/workflows/ci.yml")
     assert text in user.run("aggregator ci template")
-    assert user.missing_extra("web") == user.missing_extra("units install --user") == "node"
+    assert (user.missing_extra("web"), user.missing_extra("units install --user")) == ("node", "light")
 
 
 def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp_path):
@@ -152,7 +156,7 @@ def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp
     user.run(f'python -c "{IMPORT_ALL}"')
     node = FilingNode(tmp_path, shop, BY_HAND)
     command = str(user.programs / "aggregator")
-    node.program = ("-c", "import os, sys; os.execv(sys.argv[1], sys.argv[1:])", command, "node")
+    node.program = as_node_program(user.programs)
     del node.environment["PYTHONPATH"]
     user.environment = node.environment | user.environment
     user.run(f"install -D -m 600 {node.config} ~/.config/error-aggregator/config.toml")

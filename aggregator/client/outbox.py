@@ -8,11 +8,12 @@ Memory is bounded by the caller: it adds no record while `is_full`, and moves re
 
 from __future__ import annotations
 
+import contextlib
 from collections import deque
 from itertools import islice
 
 from aggregator.client.connection import encode_record
-from aggregator.client.spool import Spool
+from aggregator.client.spool import Spool, is_taken
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
 MEMORY_BYTES = 1024 * 1024
 MEMORY_RECORDS = 1_024
+SPILL_ATTEMPTS = 3  # A node that does not see the lock may take the file during an attempt.
 
 
 class HeldRecord:
@@ -58,8 +60,11 @@ class Outbox:
 
     def _begin_session(self) -> None:
         self.session = self._make_session()
-        self.settled = 0  # the node has committed all records up to this number
+        # The node has committed the records up to this number, or has taken their file.
+        self.settled = 0
         self.sent = 0  # the present connection has got all records up to this number
+        # A node may have seen the records up to this number, on a socket or in a file.
+        self._exposed = 0
         self.spool: Spool | None = None
         # those after `settled`; the first of them are on disk
         self._records: deque[HeldRecord] = deque()
@@ -105,17 +110,46 @@ class Outbox:
         directory = self._directory()
         if not directory or not self._bytes:
             return not self._bytes
-        try:
-            if self.spool is None:
-                self.spool = Spool(directory, self.session, self.hello(), self.settled + 1)
-            for record in islice(self._records, self._on_disk(), None):
-                self.spool.append(record.frame, self.is_ending)
-                self._counters.spooled += record.count
-                self._bytes -= len(record.frame)
-                record.frame = b""
-        except OSError:
-            return False
-        return True
+        for _ in range(SPILL_ATTEMPTS):
+            with contextlib.suppress(OSError):
+                if self.spool is None:
+                    self.spool = Spool(directory, self.session, self.hello(), self.settled + 1)
+                self._append_to(self.spool)
+            if not (self._bytes and self.spool and is_taken(self.spool.path)):
+                break
+            # The node may have read some of the new records, so they keep their numbers in the next file.
+            self._forget_spool(self.spool)
+        return not self._bytes
+
+    def _append_to(self, spool: Spool) -> None:
+        """Move as many records to the file as fit. Raises `OSError` if they must all stay in memory."""
+        start, first = self._on_disk(), spool.last + 1
+        with contextlib.suppress(OSError):
+            for record in islice(self._records, start, None):
+                spool.append(record.frame, self.is_ending)
+        self._exposed = max(self._exposed, spool.last)
+        spool.confirm(first)
+        for record in islice(self._records, start, self._on_disk()):
+            self._counters.spooled += record.count
+            self._bytes -= len(record.frame)
+            record.frame = b""
+
+    def leave_spool(self) -> None:
+        """Leave the file to the node, and continue in a new session. The caller must have no connection.
+
+        Does nothing if a node may have seen a record that is only in memory, because a new number would count it twice.
+        """
+        if self.spool and self._exposed <= self.spool.last:
+            self._forget_spool(self.spool)
+            self.renew()
+
+    def _forget_spool(self, spool: Spool) -> None:
+        for _ in range(self._on_disk()):
+            self._records.popleft()
+        self.settled = spool.last
+        self.sent = max(self.sent, self.settled)
+        self.spool = None
+        spool.close()
 
     def next_frame(self) -> bytes:
         """The next record for the present connection, or b"" if it has got all. Raises `OSError`."""
@@ -127,6 +161,7 @@ class Outbox:
             record.was_sent = True
             self._counters.sent += record.count
         self.sent += 1
+        self._exposed = max(self._exposed, self.sent)
         return frame
 
     def _read(self, number: int) -> bytes:

@@ -12,6 +12,7 @@ from aggregator.client.access import is_spool_read
 from aggregator.client.build import Builder
 from aggregator.client.handover import SPOOLED_AT_ONCE, Handover
 from aggregator.client.machine import add_facts
+from aggregator.client.spool import is_taken
 from aggregator.client.storm import Storms
 from aggregator.client.transport import Transport
 
@@ -49,6 +50,7 @@ class Sender:
         self._handovers: list[Handover] = []
         self._has_waited_longer = False
         self._spool_files = 0  # `deliver` has left this many files since the node last took a record.
+        self._last_spool_path = ""
 
     def is_idle(self) -> bool:
         return not (self._flushes or self._transport.is_connected() or self._outbox.held())
@@ -125,9 +127,12 @@ class Sender:
         if self._outbox.spool is None:
             self._spool_files = 0
             return
+        if self._spool_files and is_taken(self._last_spool_path):
+            self._spool_files = 0
         has_all = not self._outbox.count_in_memory()
         if has_all and self._spool_files < SPOOL_FILES and is_spool_read(self._settings()):
             self._spool_files += 1
+            self._last_spool_path = self._outbox.spool.path
             self._transport.close()
 
     def _hand_over(self, now: float) -> None:

@@ -4,6 +4,13 @@ The process locks the file as long as it may write to it, and the node reads onl
 its name after it is locked, so the node never sees it unlocked. Records keep their numbers, so reading a file twice
 counts nothing twice.
 
+A running program must unlock its file to get its errors counted. Doing so at intervals would fill the directory during
+an outage, and would strand the errors in a directory that no node reads. So the process first creates an empty file,
+the probe, and keeps its own file until a node has deleted the probe.
+
+On a network file system, the node may not see the lock, and may take the file at any moment. The node renames the file
+before it checks for new records, and the process writes before it checks the name. So one of them notices the other.
+
 There is no fsync: records survive the process, but not a crash of the machine.
 """
 
@@ -23,6 +30,7 @@ DIRECTORY_BYTES = 512 * 1024 * 1024
 FREE_BYTES, FREE_SHARE = 256 * 1024 * 1024, 0.02  # of a disk; the smaller one stays free
 NODE_MAY_READ = 0o640
 FLAGS = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP)  # The file system does not support `flock`.
 
 
 class Spool:
@@ -30,6 +38,9 @@ class Spool:
 
     def __init__(self, directory: str, session: bytes, hello: bytes, first: int) -> None:
         self.first = first
+        self._probe = ""  # The path is empty until the probe is created.
+        self._pid = os.getpid()
+        directory = os.path.realpath(directory)  # The program may change its working directory.
         os.makedirs(directory, mode=0o700, exist_ok=True)
         _check_room(directory)
         self.path = os.path.join(directory, f"{session.hex()}.spool")
@@ -37,7 +48,7 @@ class Spool:
         self._fd = os.open(hidden, FLAGS, 0o600)
         self._ends = [0]  # where the hello and each record end
         try:
-            fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock_file(self._fd, fcntl.LOCK_EX)
             self._identity = os.fstat(self._fd)
             _let_node_read(self._fd, directory)
             self._write(hello, FILE_BYTES)
@@ -57,6 +68,29 @@ class Spool:
         """Add the record `last + 1`."""
         self._write(frame, END_BYTES if is_ending else FILE_BYTES)
         self._ends.append(self._ends[-1] + len(frame))
+
+    def confirm(self, first: int) -> None:
+        """Ensure that a node will find the records from `first` on. Otherwise forget them, and raise `OSError`."""
+        try:
+            os.close(os.dup(self._fd))  # NFS sends the data to its server when a descriptor is closed.
+            if is_taken(self.path):
+                raise OSError(errno.ESTALE, "a node has taken the spool file")
+        except OSError:
+            del self._ends[first - self.first + 1 :]
+            os.ftruncate(self._fd, self._ends[-1])
+            raise
+
+    def probe_for_reader(self) -> bool:
+        """Return whether a node has read the directory since the first call."""
+        if self._probe:
+            return is_taken(self._probe)
+        directory = os.path.dirname(self.path)
+        # Nodes of earlier releases also delete an empty check-in, and count nothing.
+        name = f"{os.urandom(16).hex()}.check-in"
+        with contextlib.suppress(OSError):
+            _publish_file(directory, name, b"")
+            self._probe = os.path.join(directory, name)
+        return False
 
     def read(self, number: int) -> bytes:
         """The frame of the record `number`."""
@@ -78,6 +112,9 @@ class Spool:
         with contextlib.suppress(OSError):
             if os.path.samestat(os.fstat(self._fd), self._identity):
                 os.close(self._fd)
+        if self._probe and self._pid == os.getpid():
+            with contextlib.suppress(OSError):
+                os.unlink(self._probe)
 
     def _write(self, data: bytes, limit: int) -> None:
         """Write all of `data` or nothing, because half a record would end the file for the node."""
@@ -93,19 +130,43 @@ class Spool:
             raise
 
 
+def lock_file(fd: int, kind: int) -> None:
+    """Take a `flock` if the file system supports it. Raises `BlockingIOError` if another process holds the lock."""
+    try:
+        fcntl.flock(fd, kind | fcntl.LOCK_NB)
+    except OSError as error:
+        if error.errno not in NO_LOCKS:
+            raise
+
+
+def is_taken(path: str) -> bool:
+    """Return whether a file has certainly been renamed or deleted, even by another host."""
+    # Opening the directory makes NFS revalidate the names that it has cached.
+    with contextlib.suppress(OSError):
+        os.close(os.open(os.path.dirname(path), os.O_RDONLY | os.O_DIRECTORY))
+    try:
+        os.lstat(path)
+    except OSError as error:
+        return error.errno in (errno.ENOENT, errno.ESTALE)
+    return False
+
+
 def replace_file(directory: str, name: str, data: bytes) -> None:
     """Leave a small file to the node, in place of an earlier one with this name. Raises `OSError`."""
     os.makedirs(directory, mode=0o700, exist_ok=True)
-    path = os.path.join(directory, name)
-    if not os.path.exists(path):
+    if not os.path.exists(os.path.join(directory, name)):
         _check_room(directory)
+    _publish_file(directory, name, data)
+
+
+def _publish_file(directory: str, name: str, data: bytes) -> None:
     hidden = os.path.join(directory, f".{os.urandom(16).hex()}.new")
     fd = os.open(hidden, FLAGS, 0o600)
     try:
         with open(fd, "wb") as file:
             _let_node_read(fd, directory)
             file.write(data)
-        os.rename(hidden, path)
+        os.rename(hidden, os.path.join(directory, name))
     except OSError:
         os.unlink(hidden)
         raise
@@ -126,12 +187,13 @@ def _check_room(directory: str) -> None:
     """Only the user's own files count, because anybody can fill the shared directory, also with hard links."""
     try:
         with os.scandir(directory) as entries:
-            files = [entry.stat(follow_symlinks=False) for entry in islice(entries, 2 * DIRECTORY_FILES)]
+            files = [entry.stat(follow_symlinks=False) for entry in islice(entries, 3 * DIRECTORY_FILES)]
     except OSError:  # only root and the node may list the shared directory
         _check_disk(directory)
         return
     sizes = [file.st_size for file in files if file.st_uid == os.geteuid() and file.st_nlink == 1]
-    if len(sizes) >= DIRECTORY_FILES or sum(sizes) >= DIRECTORY_BYTES:
+    probes = sizes.count(0)
+    if len(sizes) - probes >= DIRECTORY_FILES or sum(sizes) >= DIRECTORY_BYTES:
         raise OSError(errno.ENOSPC, "the spool directory is full")
 
 

@@ -4,7 +4,7 @@
           ▲                      │    no answer, gap, error, end     │
           └────────── pause ─────┴───────────────────────────────────┘
 
-Without a connection, the records in memory go to the spool.
+Without a connection, the records in memory go to the spool. If a node reads that directory, it gets the file.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from aggregator import limits
 from aggregator.client.connection import choose_codec, connect
 from aggregator.client.outbox import Outbox
 from aggregator.client.settings import socket_paths, spool_directory
+from aggregator.client.spool import is_taken
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 FIRST_SECONDS = 0.1  # pause before the next connection; each one is twice as long as the one before
 MOST_SECONDS = 30.0
 SPILL_RETRY_SECONDS = 1.0  # after the disk had no room
+PROBE_SECONDS = 5.0  # The process checks this often whether a node reads the spool.
 WINDOW_RECORDS = 128  # sent and not yet acknowledged
 ANSWER_SECONDS = 5.0  # a node that owes an answer for so long hangs
 IDLE_SECONDS = 2.0  # a connection without work is kept so long
@@ -45,6 +47,7 @@ class Transport:
         self._pause = FIRST_SECONDS
         self._connect_at = 0.0
         self._spill_at = 0.0
+        self._probe_at = 0.0
         self._progress_at = 0.0  # when the node last answered, or began to owe an answer
         self._errors = 0
 
@@ -69,8 +72,24 @@ class Transport:
 
     def spill(self, now: float) -> None:
         """Move the records in memory to disk, unless it had no room a moment ago."""
-        if now >= self._spill_at and not self.outbox.spill():
+        if now < self._spill_at:
+            return
+        self._offer_spool(now)
+        if self.outbox.spool is None:
+            self._probe_at = now + PROBE_SECONDS
+        if not self.outbox.spill():
             self._spill_at = now + SPILL_RETRY_SECONDS
+
+    def _offer_spool(self, now: float) -> None:
+        """Give up the spool file if a node reads its directory, or has already taken the file."""
+        spool = self.outbox.spool
+        if spool is None or self._link is not None:
+            return
+        is_due = now >= self._probe_at
+        if is_due:
+            self._probe_at = now + PROBE_SECONDS
+        if is_taken(spool.path) or (is_due and spool.probe_for_reader()):
+            self.outbox.leave_spool()
 
     def retry_now(self) -> None:
         """Do not wait for the end of a pause."""
@@ -81,7 +100,10 @@ class Transport:
         """Seconds until there is something to do without new records or answers."""
         if self._link is not None:
             return max(0.0, self._end_of_patience(self._link) - now)
-        return max(0.0, self._connect_at - now) if self.outbox.held() else IDLE_SECONDS
+        if not self.outbox.held():
+            return IDLE_SECONDS
+        wake_at = min(self._connect_at, self._probe_at) if self.outbox.spool else self._connect_at
+        return max(0.0, wake_at - now)
 
     def wait_answer(self, seconds: float) -> bool:
         """If the node owes an answer, wait for it. Returns whether it owes one."""
@@ -104,6 +126,7 @@ class Transport:
             link.exchange()
             if link.closed:  # while it was idle, so a new one is due at once
                 self._hang_up()
+        self._offer_spool(now)
         if self._link is None and self.outbox.held() and now >= self._connect_at:
             self._connect(now)
         while self._link is not None and self._exchange_once(self._link, now):

@@ -1,7 +1,11 @@
 """Reads the records that programs wrote into files while the node was away: one file per session.
 
-The rules of sessions hold as on a socket, so nothing counts twice if a file is read twice. The writer has gone. So
-missing numbers will never come, and are skipped. When everything is on disk, the node removes the file.
+The rules of sessions hold as on a socket, so nothing counts twice if a file is read twice. Missing numbers will never
+come, and are skipped. When everything is on disk, the node removes the file.
+
+A writer on another host may still be appending, because some network file systems keep locks local to each host. So the
+node renames the file before it removes it, and reads it again if it has changed. The writer notices the rename, and
+repeats its last records in a new file (`aggregator/client/spool.py`).
 
 Anybody may write into a shared directory. So a spool is a regular file with one name and bounded size. Anything else
 with the name of a spool is removed. Users take turns, a few milliseconds each.
@@ -31,6 +35,7 @@ from pathlib import Path
 import structlog
 import trio
 
+from aggregator.client.spool import lock_file
 from aggregator.counts.history import DAY
 from node.clock import Slice, until_beat
 from node.identity import UNKNOWN_USER, user_behind
@@ -49,6 +54,7 @@ LONGEST_BEAT = 60.0  # seconds; a longer pause is kept in full, because the firs
 AGAIN = 0.1  # seconds between two looks of a node that stops
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
 KILLS = 5  # A file is set aside after the node has ended this many times while reading it.
+FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
 
@@ -66,6 +72,9 @@ class SpoolReader:
 
     def __init__(self, directories: Sequence[Path], marker: Path, batcher: Batcher) -> None:
         self.looks = 0  # at the directories while no file was being read
+        self.unreadable: dict[Path, str] = {}  # It maps each such directory to the reason.
+        # For each directory, it holds the Unix time at which the node last deleted a file that it may not open.
+        self.denied_at: dict[Path, float] = {}
         self._directories = directories
         self._marker = marker
         self._batcher = batcher
@@ -109,6 +118,7 @@ class SpoolReader:
         return waiting == set()
 
     async def _look(self, nursery: trio.Nursery) -> None:
+        self.unreadable = await trio.to_thread.run_sync(_find_unreadable, self._directories)
         found = await trio.to_thread.run_sync(find_spools, self._directories)
         for user, paths in found.items():
             if user not in self._users:
@@ -117,19 +127,29 @@ class SpoolReader:
 
     async def _read_files(self, user: int, paths: Sequence[Path]) -> None:
         for path in paths:
-            if path not in self._stuck:
+            if path not in self._stuck and not await self._has_predecessor(path):
                 await self._read_file(user, path)
         self._users.remove(user)
 
+    async def _has_predecessor(self, path: Path) -> bool:
+        """An earlier file of the same session must be read first, because its numbers would otherwise be skipped."""
+        earlier = path.with_suffix(".taken")
+        if path.suffix != ".spool" or earlier in self._stuck:
+            return False
+        return await trio.to_thread.run_sync(os.path.lexists, earlier)
+
     async def _read_file(self, user: int, path: Path) -> None:
+        before: os.stat_result | None = None
         try:
             if path.suffix == ".check-in":
                 path = await trio.to_thread.run_sync(path.rename, path.with_suffix(".taken"))
             oldest = self._batcher.oldest + DAY
             file = await trio.to_thread.run_sync(open_spool, path, user, oldest)
             try:
+                before = await trio.to_thread.run_sync(os.fstat, file.fileno())
                 await self._read(user, path, file)
-                self._batcher.counters["spool_files"] += 1
+                if before.st_size:  # An empty file is a program's probe.
+                    self._batcher.counters["spool_files"] += 1
             finally:
                 # If its owner has deleted the file, closing it frees its blocks, which can take a minute.
                 with trio.CancelScope(shield=True):
@@ -137,13 +157,21 @@ class SpoolReader:
         except BadSpool as error:
             self._batcher.counters["spool_files_refused"] += 1
             self._note("spool files removed", path, str(error))
+            if isinstance(error.__cause__, PermissionError):
+                self._batcher.begin_round()  # The time of an idle batcher is outdated.
+                self.denied_at[path.parent] = self._batcher.now
         except (BlockingIOError, FileNotFoundError):  # it is still being written, or has gone
             return
         except (NotStored, StoreError, OSError) as error:
             self._note("spool files not read", path, str(error))
             return
         try:
-            await trio.to_thread.run_sync(_remove, path)
+            if before is None or path.suffix != ".spool":
+                await trio.to_thread.run_sync(_remove, path)
+            elif changed := await trio.to_thread.run_sync(_remove_unless_changed, path, before):
+                await self._read_file(user, changed)
+        except FileNotFoundError:  # Its writer has deleted the file, and may use the name again.
+            return
         except OSError as error:
             if len(self._stuck) >= STUCK:
                 self._stuck.clear()
@@ -254,6 +282,22 @@ def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:
     return found
 
 
+def _find_unreadable(directories: Sequence[Path]) -> dict[Path, str]:
+    """Return the existing directories from which this account cannot take files, with the reasons. Blocks."""
+    found: dict[Path, str] = {}
+    for directory in directories:
+        try:
+            os.scandir(directory).close()
+        except FileNotFoundError:
+            continue
+        except OSError as error:
+            found[directory] = str(error.strerror)
+            continue
+        if not os.access(directory, os.W_OK | os.X_OK):
+            found[directory] = "no permission to take files from it"
+    return found
+
+
 def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]], seen: Counter[int]) -> None:
     try:
         status = entry.stat(follow_symlinks=False)
@@ -275,16 +319,47 @@ def _remove(path: Path) -> None:
         path.unlink()
 
 
+def _remove_unless_changed(path: Path, before: os.stat_result) -> Path | None:
+    """Take the file away from its writer. If it has changed since `before`, keep it and return its new path."""
+    try:
+        taken = path.rename(path.with_suffix(".taken"))
+    except FileNotFoundError:
+        raise
+    except OSError:  # A full disk may have no room for the new name.
+        path.unlink()
+        return None
+    try:
+        # Opening the file makes NFS revalidate the size that it has cached.
+        os.close(os.open(taken, FLAGS))
+        after = taken.lstat()
+    except OSError:
+        return taken
+    if (after.st_ino, after.st_size, after.st_mtime) != (before.st_ino, before.st_size, before.st_mtime):
+        return taken
+    taken.unlink()
+    return None
+
+
+def _lock(handle: int) -> None:
+    try:
+        lock_file(handle, fcntl.LOCK_EX)
+    except OSError as error:
+        if error.errno != errno.EBADF:
+            raise
+        # NFS grants an exclusive lock only on a file that is open for writing.
+        lock_file(handle, fcntl.LOCK_SH)
+
+
 def open_spool(path: Path, user: int, oldest: float) -> FileIO:
     """The file of `user` with a lock on it. Blocks.
 
     Raises `BadSpool`, `BlockingIOError` while somebody writes to it, and `FileNotFoundError` if it has gone.
     """
     try:
-        handle = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        handle = os.open(path, FLAGS)
     except OSError as error:
         if error.errno in NEVER:
-            raise BadSpool(f"it cannot be opened ({error.strerror})") from None
+            raise BadSpool(f"it cannot be opened ({error.strerror})") from error
         raise
     try:
         found = _stat_unless_deleted(handle)
@@ -298,7 +373,7 @@ def open_spool(path: Path, user: int, oldest: float) -> FileIO:
             raise BadSpool(f"it has {found.st_size} bytes: at most {FILE_BYTES}")
         if found.st_ctime < oldest:  # its owner cannot choose this time
             raise BadSpool("it is too old to check whether its errors were already counted")
-        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _lock(handle)
         _stat_unless_deleted(handle)  # A writer that deletes its file also releases the lock.
     except BaseException:
         os.close(handle)

@@ -41,7 +41,8 @@ def install(folder: Path, **options: str) -> None:
 
 
 def spools(folder: Path) -> list[Path]:
-    return sorted((folder / "spool").glob("*"))
+    """All files except the probe, which appears if a busy machine makes a test slow."""
+    return sorted(path for path in (folder / "spool").glob("*") if path.suffix != ".check-in")
 
 
 def report(first: int, last: int) -> None:

@@ -347,6 +347,14 @@ def places(config: Config, environment: Mapping[str, str], user: int | None = No
     )
 
 
+def is_own_spool(path: Path, config: Config, environment: Mapping[str, str], user: int) -> bool:
+    """Whether the node of `user` must be able to read this spool. By default, it also tries the service's spool."""
+    if config.ingest.spool or read_variable("AGGREGATOR_SPOOL", environment):
+        return True
+    is_service = user in (0, service_user())
+    return is_service if path == Path(SYSTEM_SPOOL) else not is_service
+
+
 def _choose_runtime(environment: Mapping[str, str], user: int, directory: Path) -> Path:
     """The directory for the sockets of a user who does not run the service. `directory` has that user's keys."""
     given = environment.get("XDG_RUNTIME_DIR")

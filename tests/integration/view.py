@@ -138,6 +138,7 @@ class FakeView:
                     statistics=lambda: self.counters,
                     losses=self.losses.found,
                     ended_at={},
+                    spool=SimpleNamespace(unreadable={}, denied_at={}),
                     batcher=SimpleNamespace(faults=faults),
                 ),
             ),

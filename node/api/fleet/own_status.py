@@ -1,5 +1,6 @@
 """The part of the status that is about this machine alone. Full and light nodes add theirs."""
 
+import os
 from collections import Counter
 from collections.abc import Mapping
 from shlex import quote
@@ -10,8 +11,9 @@ from aggregator.counts.history import DAY
 from aggregator.machines.wordings import FAULT_REMEDY
 from aggregator.state import machine_name
 from aggregator.text import plural, rfc3339
-from node.api.schemas.status import Filing, Finding, Status, TokenStatus
+from node.api.schemas.status import UNREADABLE_SPOOL, Filing, Finding, Status, TokenStatus
 from node.api.services import CommonServices
+from node.config.load import is_own_spool
 from node.identity import COPIED, remedy_for_copy
 
 if TYPE_CHECKING:
@@ -51,6 +53,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         storage=str(store.trouble or ""),
         warnings=[
             *(f"{each}. To fix it: {FAULT_REMEDY}" for each in faults),
+            *_describe_unreadable_spools(services),
             *([f"{COPIED}. {remedy}"] if remedy else []),
             *([kept.trouble] if (kept := services.occurrences) and kept.trouble else []),
             *([sentry.trouble] if sentry and sentry.trouble else []),
@@ -75,6 +78,22 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         auto_create_issues=False,
         issue_labels=[],
     )
+
+
+def _describe_unreadable_spools(services: CommonServices) -> list[str]:
+    settings, _, clock, _ = services.context
+    reader = services.ingest.spool
+    reasons = {
+        path: "it deleted files that it had no permission to open"
+        for path, at in reader.denied_at.items()
+        if clock.now() - at <= DAY
+    }
+    return [
+        f"{UNREADABLE_SPOOL} {path} ({reason}), so errors may be missing."
+        " To fix it: run `aggregator doctor`, which checks the directory's owner and mode"
+        for path, reason in (reasons | reader.unreadable).items()
+        if is_own_spool(path, settings.config, settings.environment, os.geteuid())
+    ]
 
 
 def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:

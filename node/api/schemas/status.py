@@ -9,6 +9,7 @@ from node.api.schemas.fleet import LightSummary
 from node.api.schemas.issues import Obstacle, Summary
 
 NOT_JOINED = "this machine has not joined"  # begins a warning
+UNREADABLE_SPOOL = "the node cannot read the spool"  # A warning begins with these words.
 
 
 class Filing(msgspec.Struct, frozen=True, kw_only=True):

@@ -9,7 +9,7 @@ from aggregator.text import plural
 from node.api.client import Refused
 from node.api.schemas.errors import Listed
 from node.api.schemas.fleet import Leading, LightRow
-from node.api.schemas.status import NOT_JOINED, DeliveryStatus, Status
+from node.api.schemas.status import NOT_JOINED, UNREADABLE_SPOOL, DeliveryStatus, Status
 from node.api.words.answers import (
     MACHINE_STATES,
     NAME,
@@ -83,7 +83,11 @@ def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[t
         waiting += f"; {found.uncopied:,} delivered to only one full node"
     if found.repeat_pause > DeliveryStatus().repeat_pause:
         waiting += f"; repeats wait up to {found.repeat_pause} seconds, because the fleet is large"
-    lost = f"{plural(found.lost, 'occurrence')}, too old to be delivered"
+    lost = "nothing"
+    if found.lost:
+        lost = f"{plural(found.lost, 'occurrence')}, too old to be delivered"
+    elif any(each.startswith(UNREADABLE_SPOOL) for each in status.warnings):
+        lost = f"unknown, because {UNREADABLE_SPOOL}"
     silent = found.full_nodes - found.reachable
     return [
         ("Role", "light node; the full nodes create the issues"),
@@ -95,7 +99,7 @@ def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[t
             else "not yet",
         ),
         ("Waiting", waiting),
-        ("Lost", lost if found.lost else "nothing"),
+        ("Lost", lost),
         (
             "Full nodes",
             f"{found.full_nodes:,} known" + (f", {silent:,} not answering" if silent else ""),

@@ -12,6 +12,7 @@ from pathlib import Path
 from aggregator.machines.wordings import FAULT_REMEDY
 from aggregator.upgrade.names import serve_old_names
 from node.api.schemas.status import Finding
+from node.config.load import is_own_spool
 from node.identity import COPIED, remedy_for_copy
 from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
 from node.store import NAME, why_not
@@ -127,11 +128,16 @@ def check_spools(case: Case) -> list[Finding]:
 
 def check_spool(path: Path, case: Case) -> Finding | None:
     about, user = str(path), user_name(case.user)
+    # Only the running node can try its own access.
+    needs_access = case.node is not None and is_own_spool(path, case.config, case.environment, case.user)
     try:
         seen = path.lstat()
     except FileNotFoundError:
         return ok("spool", "does not exist yet", about)
     except OSError as error:
+        if needs_access:
+            remedy = f"let {user} enter {path.parent} and the directories above it"
+            return problem("spool", f"the node cannot reach it ({error.strerror})", remedy, about)
         return no_access("spool", error, path)
     if not stat.S_ISDIR(seen.st_mode):
         return problem("spool", "is not a directory", "remove it, and create a directory", about)
@@ -140,8 +146,9 @@ def check_spool(path: Path, case: Case) -> Finding | None:
     if seen.st_uid != case.user and not is_root:
         found = f"belongs to {user_name(seen.st_uid)}, so the node ({user}) cannot read it"
         if case.is_service:
-            return problem("spool", found, f"as root: chown {user}: {path}", about)
-        if case.config.ingest.spool:
+            # The files that the present owner has written are private, and the node would delete them uncounted.
+            return problem("spool", found, f"as root: chown -R {user}: {path}", about)
+        if case.config.ingest.spool or needs_access:
             return problem(
                 "spool", found, "set ingest.spool to directories that the node's account owns", about
             )
@@ -150,11 +157,15 @@ def check_spool(path: Path, case: Case) -> Finding | None:
     others_can_remove = is_shared and not mode & stat.S_ISVTX
     others_can_list = bool(mode & 0o044)
     node_cannot_read = is_shared and not is_root and not mode & stat.S_ISGID
-    if others_can_remove or others_can_list or node_cannot_read:
+    owner_lacks_access = mode & stat.S_IRWXU != stat.S_IRWXU
+    if others_can_remove or others_can_list or node_cannot_read or owner_lacks_access:
         wanted = SHARED_MODE if is_shared else 0o700
         return problem(
             "spool", f"has mode {mode:04o}, not {wanted:04o}", f"chmod {wanted:04o} {path}", about
         )
+    if needs_access and not os.access(path, os.R_OK | os.W_OK | os.X_OK):
+        remedy = f"mount it writable, and give it to {user}"
+        return problem("spool", "the node may not take files from it", remedy, about)
     return check_crowd(path) or ok("spool", f"mode {mode:04o}", about)
 
 

@@ -1,6 +1,7 @@
 """`status` names everything that holds work back, once, and fits a terminal."""
 
 import sys
+from pathlib import Path
 
 import msgspec
 from msgspec.structs import replace
@@ -8,8 +9,10 @@ from msgspec.structs import replace
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.api.queries import Queries
+from node.api.schemas.status import DeliveryStatus
 from node.api.words.answers import mute_text
 from node.cli.fleet.status import status_text
+from node.config.load import SYSTEM_SPOOL
 from tests.integration.view import some_view
 
 
@@ -35,6 +38,27 @@ async def test_status_fits_80_columns_and_says_each_thing_once(tmp_path, monkeyp
     assert max(map(len, text.splitlines())) <= 80
     for part in ("panic --end", "To fix it", Reason.BAD_CREDENTIALS.value, "2 others online, 1 offline"):
         assert " ".join(text.split()).count(part) == 1, text
+
+
+async def test_status_names_an_unreadable_spool_unless_it_belongs_to_another_node(tmp_path, monkeypatch):
+    services = some_view(tmp_path).services
+    services.ingest.spool.unreadable[Path(SYSTEM_SPOOL)] = "Permission denied"
+    monkeypatch.setattr("os.geteuid", lambda: 970)
+    assert (await Queries(services).status()).warnings == []
+    monkeypatch.setattr(sys.modules["node.config.load"], "service_user", lambda: 970)
+    full = await Queries(services).status()
+    light = replace(full, deliveries=DeliveryStatus())
+    for status in (full, light):
+        assert f"cannot read the spool {SYSTEM_SPOOL} (Permission denied)" in status_text(status, "24h")
+    assert "Lost unknown" in " ".join(status_text(light, "24h").split())
+
+
+async def test_status_reports_for_a_day_that_a_spool_file_could_not_be_opened(tmp_path, monkeypatch):
+    services = some_view(tmp_path).services
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    for hours, warnings in ((23, 1), (25, 0)):
+        services.ingest.spool.denied_at[tmp_path] = services.context.clock.now() - hours * 3600
+        assert len((await Queries(services).status()).warnings) == warnings
 
 
 async def test_status_names_a_stopped_fixer_until_it_is_reset(tmp_path):

@@ -10,6 +10,7 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -27,6 +28,7 @@ from node.identity import load_or_make
 from node.ingest.sockets import OTHER_PLACE, SocketError, bind
 from node.ops.doctor import Case, NodeFacts, examine, github, machine, sockets
 from node.ops.doctor.fleet import try_addresses
+from node.ops.doctor.machine import check_spools
 from node.store.database import NAME, open_writer
 from tests.integration.api.test_control import serving
 from tests.integration.github_world import SHOP, World, github_world
@@ -439,6 +441,7 @@ async def test_files_that_the_node_cannot_use_are_named_with_a_remedy_each(tmp_p
         (0o1733, False),
         (0o3733, False),
         (0o700, False),
+        (0o300, True),
         (0o777, True),
         (0o733, True),
         (0o1777, True),
@@ -468,6 +471,22 @@ async def test_a_crowded_spool_is_a_problem_that_names_the_user(
     for number in range(10):
         (spool / str(number)).touch()
     assert f"-uid {os.getuid()} " in (await only_problem(case, "spool")).mend
+
+
+@pytest.mark.parametrize("obstacle", ["owner", "parent", "mount"])
+def test_a_spool_that_the_running_node_cannot_read_is_a_problem(tmp_path, monkeypatch, obstacle):
+    case = make_case(tmp_path, node=NodeFacts(), environment={"AGGREGATOR_SPOOL": "spool"})
+    (spool,) = case.places.spools
+    spool.mkdir(mode=0o700)
+    assert problems(check_spools(case)) == []
+    with monkeypatch.context() as patched:
+        if obstacle == "owner":
+            case = replace(case, user=OTHER)
+        elif obstacle == "parent":
+            patched.setattr(Path, "lstat", Mock(side_effect=PermissionError))
+        else:
+            patched.setattr(os, "access", lambda *_: False)
+        assert [each.about for each in problems(check_spools(case))] == [str(spool)]
 
 
 async def test_a_spool_that_is_no_directory_is_a_problem(tmp_path: Path) -> None:

@@ -84,12 +84,8 @@ class Spool:
         """Return whether a node has read the directory since the first call."""
         if self._probe:
             return is_taken(self._probe)
-        directory = os.path.dirname(self.path)
-        # Nodes of earlier releases also delete an empty check-in, and count nothing.
-        name = f"{os.urandom(16).hex()}.check-in"
         with contextlib.suppress(OSError):
-            _publish_file(directory, name, b"")
-            self._probe = os.path.join(directory, name)
+            self._probe = create_probe(os.path.dirname(self.path))
         return False
 
     def read(self, number: int) -> bytes:
@@ -149,6 +145,14 @@ def is_taken(path: str) -> bool:
     except OSError as error:
         return error.errno in (errno.ENOENT, errno.ESTALE)
     return False
+
+
+def create_probe(directory: str) -> str:
+    """Return the path of a new empty file, which a node deletes when it reads the directory. Raises `OSError`."""
+    # Nodes of earlier releases also delete an empty check-in, and count nothing.
+    name = f"{os.urandom(16).hex()}.check-in"
+    _publish_file(directory, name, b"")
+    return os.path.join(directory, name)
 
 
 def replace_file(directory: str, name: str, data: bytes) -> None:

@@ -174,14 +174,14 @@ class Joiner:
         pause, trouble, joined = AFTER_REFUSAL, None, False
         source.is_empty = False
         try:
-            token = _read_token(source.path)
+            token = read_token_file(source.path)
             fleet = fleet_file.read(self._directory / fleet_file.NAME)
             spare_for = fleet if fleet and self._is_spare(token, fleet) else None
             if self._needs(token, fleet) or (spare_for and await self._is_shut_out(spare_for)):
                 self.window, self.expects_light = token.length, token.light
                 self.fleet_id = token.fleet
                 source.trouble = source.trouble or ("no machine has answered yet", "wait a moment")
-                await self._join(token)
+                await self.join(token)
                 joined = True
             pause = AFTER_REFUSAL if spare_for else math.inf
         except NetworkError as error:
@@ -238,7 +238,7 @@ class Joiner:
             return True
         return not any(each.answered for each in tested)
 
-    async def _join(self, token: Token) -> None:
+    async def join(self, token: Token) -> None:
         """Raises `NetworkError` if nobody admits the node now, and `IdentityError` if the invitation is refused."""
         directory, key = self._directory, self._directory / fleet_file.NODE_KEY
         before = check_joinable(directory, token, self._clock.now())
@@ -273,7 +273,8 @@ def _version_of(path: Path) -> tuple[int, int, int] | None:
     return (found.st_ino, found.st_size, found.st_ctime_ns) if stat.S_ISREG(found.st_mode) else None
 
 
-def _read_token(path: Path) -> Token:
+def read_token_file(path: Path) -> Token:
+    """Raises `BadToken` or `OSError`."""
     with path.open("rb") as file:
         data = file.read(INPUT_BYTES + 1)
     if len(data) > INPUT_BYTES:

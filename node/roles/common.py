@@ -36,6 +36,7 @@ class Running(NamedTuple):
     peer: str
     reloader: Reloader
     summary_line: Callable[[], str]
+    explain_undelivered: Callable[[], str] = str  # A light node says why errors have stayed behind.
 
 
 async def open_machine(
@@ -66,9 +67,11 @@ def keep_occurrences(
     return keeper
 
 
-async def stop_listening(nursery: trio.Nursery, ingest: IngestService) -> float:
+async def stop_listening(
+    nursery: trio.Nursery, ingest: IngestService, seconds: float = LEAVING
+) -> float:
     """Read the spool, and cancel the services. Returns the deadline for handing over their errors."""
-    deadline = trio.current_time() + LEAVING
-    await ingest.spool.drain(LEAVING / 2)
+    deadline = trio.current_time() + seconds
+    await ingest.spool.drain(seconds / 2)
     nursery.cancel_scope.cancel()
     return deadline

@@ -25,7 +25,7 @@ from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.ports import serve_port, serve_sentry, serve_socket_on_demand
-from node.roles.common import Running, keep_occurrences, open_machine, stop_listening
+from node.roles.common import LEAVING, Running, keep_occurrences, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser
@@ -39,8 +39,15 @@ EXPIRE_EVERY = 300.0  # seconds
 
 @contextlib.asynccontextmanager
 async def run_role(
-    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner, passed: Passed
+    settings: LiveSettings,
+    store: Store,
+    clock: Clock,
+    paths: Places,
+    joiner: Joiner,
+    passed: Passed,
+    leaving: float = LEAVING,
 ) -> AsyncGenerator[Running]:
+    """At the end, the node has `leaving` seconds to deliver its errors."""
     config = settings.local.config
     identity, fleet, _, counts = await open_machine(settings, store, clock, paths, joiner)
     context = Context(settings, store, clock, identity.peer)
@@ -93,9 +100,15 @@ async def run_role(
         await nursery.start(ingest.run, passed)
         nursery.start_soon(sentry.backlog.run)
         await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
-        yield Running(nursery, identity.peer, state, state.summary_line)
+        yield Running(
+            nursery,
+            identity.peer,
+            state,
+            state.summary_line,
+            sender.explain_undelivered if sender else str,
+        )
         await sentry.backlog.drain()
-        deadline = await stop_listening(nursery, ingest)
+        deadline = await stop_listening(nursery, ingest, leaving)
     await keeper.finish()
     if sender:  # all accepted records are stored by now
         await sender.finish(deadline)

@@ -161,8 +161,12 @@ class LightSender:
         store = self._occurrences
         return await store.count_unsent() if store and self._owes_occurrences else 0
 
-    def _log_undelivered(self, owed: int) -> None:
+    def explain_undelivered(self) -> str:
         reason, _ = self.status().trouble or ("the time ran out", "")
+        return reason
+
+    def _log_undelivered(self, owed: int) -> None:
+        reason = self.explain_undelivered()
         if waiting := self._deliveries.count_waiting():
             log.warning("stopping with errors that no full node has", occurrences=waiting, reason=reason)
         if self._deliveries.has_unsent_errors():

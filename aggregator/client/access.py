@@ -8,6 +8,7 @@ import os
 import stat
 
 from aggregator.client import settings as places
+from aggregator.client.private_node.directory import find_private_spool, is_private_socket
 from aggregator.client.settings import Settings, socket_paths, spool_directory
 
 DENIED = (
@@ -21,7 +22,7 @@ DATABASE = "state.db"  # of a user's own node, beside its spool
 def is_spool_read(settings: Settings) -> bool:
     """False for the spool in the home folder, if the machine's node runs as another user."""
     directory = spool_directory(settings)
-    if directory in (settings.spool, places.SYSTEM_SPOOL):
+    if directory in (settings.spool, places.SYSTEM_SPOOL, find_private_spool(settings.socket)):
         return True
     if os.path.exists(os.path.join(os.path.dirname(directory), DATABASE)):
         return True
@@ -39,6 +40,8 @@ def explain_denial(settings: Settings) -> str:
         and is_spool_read(settings)
     ):
         return ""
+    if is_private_socket(path):
+        return f"{DENIED} Run `aggregator exec` under the account of this program."
     group = _find_group(path)
     if not group:
         return f"{DENIED} Give its account access to {path}: see the node's setting ingest.group."

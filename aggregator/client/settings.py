@@ -8,6 +8,11 @@ import sys
 
 from aggregator import limits
 from aggregator.client.aliases import ARGUMENTS
+from aggregator.client.private_node.directory import (
+    find_private_spool,
+    has_private_node,
+    is_private_socket,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -72,6 +77,8 @@ class Settings:
         if read_word(self.host) == "pseudonym":
             self.host = make_pseudonym()
         self.on_absent = read_word(choose("on_absent", "spool"))
+        if find_private_spool(self.socket):  # The node is not absent while it starts.
+            self.on_absent = "spool"
         lines = read_word(choose("log_lines", LOG_LINES))
         self.log_lines = min(int(lines), limits.LOG_LINES) if lines.isdecimal() else LOG_LINES
         self.stack_trace = read_word(choose("stack_trace", True)) not in NO
@@ -135,7 +142,8 @@ def program_name() -> str:
 
 def socket_paths(settings: Settings, environ: Mapping[str, str] = os.environ) -> list[str]:
     """Where the node may listen, best first."""
-    if settings.socket:
+    is_elsewhere = is_private_socket(settings.socket) and not has_private_node(settings.socket)
+    if settings.socket and not is_elsewhere:
         return [settings.socket]
     fallback = os.path.join(fallback_runtime_directory(environ), "ingest.sock")
     try:
@@ -172,8 +180,8 @@ def _usual_sockets(environ: Mapping[str, str]) -> list[str]:
 
 def spool_directory(settings: Settings, environ: Mapping[str, str] = os.environ) -> str:
     """Where records wait while the node is away."""
-    if settings.spool:
-        return settings.spool
+    if named := find_private_spool(settings.socket) or settings.spool:
+        return named
     if os.access(SYSTEM_SPOOL, os.W_OK | os.X_OK):
         return SYSTEM_SPOOL
     return os.path.join(_state_directory(environ), "spool")

@@ -97,7 +97,19 @@ CLIENT_USES = {
 FOR_ALL = {"clock", "config", "context", "http_server", "identity", "patterns", "store", "upgrade"}
 SERVICES = {"api", "cluster", "github", "ingest", "notify", "sandbox", "tasks"}
 # These may use all services.
-ON_TOP = {"__main__", "app", "backup", "ci", "cli", "features", "ops", "ports", "pulls", "roles"}
+ON_TOP = {
+    "__main__",
+    "app",
+    "backup",
+    "ci",
+    "cli",
+    "features",
+    "ops",
+    "ports",
+    "private_node",
+    "pulls",
+    "roles",
+}
 
 OWNERS = {
     "libp2p": ["node.cluster.network"],

@@ -2,6 +2,7 @@
 
 The command inherits standard input and all open descriptors. Its outputs go through this process (see `relay`).
 As the main process of a systemd unit, this process has further duties (see `main_process`).
+With an invitation, it runs a light node beside the command (see `private_node`).
 Most commands succeed, so the code that reports is imported only when there is something to report.
 """
 
@@ -19,6 +20,7 @@ from aggregator.client.cgroup import count_memory_kills
 from aggregator.client.deployment.announcement import EXEC_VARIABLE
 from aggregator.client.deployment.listener import DeploymentListener
 from aggregator.client.exit_status import BY_SIGNAL, REPORTED, as_exit_status, take_status
+from aggregator.client.hosts.container import has_terminal, reap_orphans
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, print_line
 from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from aggregator.client.main_process import MainProcess
+    from aggregator.client.private_node.process import PrivateNode
 
 NOT_FOUND, NOT_RUNNABLE = 127, 126  # exit statuses, as in shells
 UNIT_VARIABLES = ("INVOCATION_ID", "SYSTEMD_EXEC_PID", "LISTEN_PID", "WATCHDOG_PID")
@@ -56,11 +59,19 @@ def run(
     `schedule` has the options of a scheduled job (see `check_in`). Then the node hears of each run, however it ends.
     `silence` is a duration. If the command prints nothing for that long, a hang is reported.
     """
-    command = _Command(arguments, service, is_scheduled=bool(schedule))
-    command.run(silence)
-    command.report(severity)
-    if schedule:
-        command.check_in(schedule)
+    node = _start_private_node()
+    ended_at = None
+    try:
+        command = _Command(arguments, service, is_scheduled=bool(schedule))
+        command.run(silence)
+        ended_at = time.monotonic()
+        command.report(severity)
+        if schedule:
+            command.check_in(schedule)
+    finally:
+        if node:
+            _hand_over_reports()
+            node.stop(ended_at or time.monotonic())
     if command.own_status < 0:
         from aggregator.client.main_process import end_by_signal
 
@@ -176,6 +187,14 @@ class _Command:
             print_line(f"could not report that {self._name} ran: {type(error).__name__}: {error}")
 
 
+def _start_private_node() -> PrivateNode | None:
+    if "AGGREGATOR_INVITATION" not in os.environ:
+        return None
+    from aggregator.client.private_node.process import start_private_node
+
+    return start_private_node()
+
+
 def _hand_over_reports() -> None:
     if api := sys.modules.get("aggregator.client.api"):
         api.uninstall()
@@ -220,13 +239,15 @@ def _run(
 ) -> int:
     running: list[subprocess.Popen[bytes]] = []
     early: list[int] = []
+    is_first_process = os.getpid() == 1
+    passes_all = unit or (is_first_process and not has_terminal())
 
     def pass_on(number: int, _: FrameType | None) -> None:
         if number == signal.SIGTERM:
             terminations.append(time.time())
         if unit:
             unit.received.add(number)
-        if unit or number in PASSED_ON:
+        if passes_all or number in PASSED_ON:
             running[0].send_signal(number) if running else early.append(number)
 
     # Before the command starts, because a supervisor may stop both at once.
@@ -235,6 +256,8 @@ def _run(
             signal.signal(number, pass_on)
     process = _start(arguments, relay, variables, unit)
     running.append(process)
+    if is_first_process:
+        reap_orphans(process)
     for number in early:
         process.send_signal(number)
     with unit.represent(process) if unit else contextlib.nullcontext():

@@ -4,12 +4,14 @@ import os
 import socket
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from aggregator import limits
+from aggregator.client.private_node.directory import has_private_node
 from aggregator.redact import redact_text
 from node.api.client import Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage
@@ -41,6 +43,9 @@ def report(
     context: list[str] | None = None,
 ) -> Answer:
     fields = parse_context(context or [])
+    is_private = not cli.config_path and has_private_node(cli.environment.get("AGGREGATOR_SOCKET", ""))
+    if is_private:  # The user's settings file describes another node.
+        cli = replace(cli, config_path=Path(os.devnull))
     record: dict[str, Any] = {
         **(
             read_input() if message == "-" else {"message": redact_text(message)[: limits.MESSAGE_CHARS]}
@@ -60,7 +65,10 @@ def report(
     }
     record |= {name: value for name, value in given.items() if value}
     reported = send(cli.places.ingest, record)
-    outlook = "counted" if why_file_is_not_full(cli) else "no issue yet"  # a light node knows no issues
+    if not reported.signature:
+        return Answer(reported, "The error waits until this job's node has joined the fleet.")
+    # A light node knows no issues.
+    outlook = "counted" if is_private or why_file_is_not_full(cli) else "no issue yet"
     return Answer(reported, safe(f"{reported.signature}: {reported.issue or outlook}"))
 
 

@@ -1,0 +1,166 @@
+"""A private node joins the fleet, runs as a light node until its job ends, and then delivers what is left."""
+
+import gc
+import os
+import random
+import select
+import socket
+import sys
+import time
+from pathlib import Path
+
+import structlog
+import trio
+
+from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL
+from aggregator.client.private_node.invitation import CannotStart
+from aggregator.client.private_node.leftovers import CHECK_IN, CHECK_SECONDS, ERROR, Leftovers
+from aggregator.client.private_node.process import DELIVERY_SECONDS
+from aggregator.client.relay import print_line
+from aggregator.cluster.invitation import BadToken
+from aggregator.cluster.light.trouble import BUSY
+from node.clock import SystemClock, YieldToThreads
+from node.cluster import NetworkError, fleet_file
+from node.cluster.unattended import LONGEST_PAUSE, Joiner, NotAdmittedYet, read_token_file
+from node.config import load, places
+from node.config.live import LiveSettings
+from node.identity import IdentityError
+from node.ingest.sockets import adopt
+from node.roles.light import run_role
+from node.store import open_store
+from node.store.delivery import count_undelivered, read_check_ins
+
+# The other variables of the job may be meant for the user's permanent node.
+OBEYED_VARIABLES = ("AGGREGATOR_NODE_NAME", "AGGREGATOR_NODE_SERVICE_DEFAULT", "AGGREGATOR_CLIENT_")
+JOIN_SECONDS = 1.0  # Clients wait this long for a node that has joined, because it has better answers.
+FIRST_PAUSE = (
+    1.0  # This is the pause after the first failed join, and after each once the job has ended.
+)
+LAST_CALL_SECONDS = 2.0  # With less time left, errors are safer in the spool than in a node that joins.
+POLL_SECONDS = 0.01
+
+
+def run_node(directory: Path, listener: socket.socket, leftovers: Leftovers) -> None:
+    """Return when the job has ended. Raises `CannotStart` if the invitation will never work."""
+    # Standard error belongs to the job, so the node keeps no log.
+    structlog.configure(processors=[], logger_factory=structlog.ReturnLoggerFactory())
+    trio.run(_Node(directory, listener, leftovers).run, instruments=[YieldToThreads()])
+
+
+class _Node:
+    def __init__(self, directory: Path, listener: socket.socket, leftovers: Leftovers) -> None:
+        self._directory, self._listener, self._leftovers = directory, listener, leftovers
+        self._clock = SystemClock()
+        self._joiner = Joiner(directory, [], self._clock)
+        self._job_ended = trio.Event()
+        self._joining, self._serving = trio.CancelScope(), trio.CancelScope()
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._wait_for_job)
+            if self._has_joined() or await self._join():
+                await self._serve()
+
+    async def _wait_for_job(self) -> None:
+        """`exec` sends a deadline in monotonic seconds, unless it was killed."""
+        await trio.lowlevel.wait_readable(sys.stdin)
+        sent = os.read(sys.stdin.fileno(), 64)
+        seconds = float(sent) - time.monotonic() if sent else DELIVERY_SECONDS
+        self._serving.deadline = trio.current_time() + seconds
+        self._joining.deadline = self._serving.deadline - LAST_CALL_SECONDS
+        self._job_ended.set()
+
+    def _has_joined(self) -> bool:
+        return (self._directory / fleet_file.NAME).exists()
+
+    def _has_waiting_client(self) -> bool:
+        return bool(select.select([self._listener], [], [], 0)[0])
+
+    async def _join(self) -> bool:
+        try:
+            with self._joining:
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(self._spool_reports)
+                    await self._ask_until_admitted()
+                    nursery.cancel_scope.cancel()
+        except* (BadToken, IdentityError) as errors:
+            self._leftovers.reason = ""
+            raise CannotStart(errors.exceptions[0]) from None
+        return self._has_joined()
+
+    async def _ask_until_admitted(self) -> None:
+        token = read_token_file(self._directory / INVITATION)
+        if not token.light:
+            raise BadToken("its invitation is for full nodes: make one with `aggregator invite --light`")
+        self._leftovers.reason = "no full node has answered in time"
+        pause, has_warned = FIRST_PAUSE, False
+        while True:
+            try:
+                await self._joiner.join(token)
+            except NotAdmittedYet:
+                self._leftovers.reason = BUSY.cause
+            except NetworkError as error:
+                reason = f"{error}: check that a full node runs, and that this host can reach its port"
+                if not has_warned and not self._job_ended.is_set():
+                    print_line(f"this job cannot reach the fleet, and keeps trying: {reason}")
+                    has_warned = True
+                self._leftovers.reason = "" if has_warned else reason
+            else:
+                return (self._directory / INVITATION).unlink()
+            await self._pause(pause)
+            pause = min(2 * pause, LONGEST_PAUSE)
+
+    async def _pause(self, seconds: float) -> None:
+        share = random.uniform(0.5, 1)  # noqa: S311  # Ranks that start together must not return together.
+        if self._job_ended.is_set():
+            await trio.sleep(FIRST_PAUSE * share)
+        with trio.move_on_after(seconds * share):
+            await self._job_ended.wait()
+
+    async def _spool_reports(self) -> None:
+        """Answer the socket during the join. Give the join up if the job ends without a report."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._answer_clients)
+            await self._job_ended.wait()
+            nursery.cancel_scope.cancel()
+        await trio.to_thread.run_sync(self._leftovers.take_reports)
+        if not self._leftovers.has_reports():
+            self._joining.cancel()
+
+    async def _answer_clients(self) -> None:
+        await trio.sleep(JOIN_SECONDS)
+        (self._directory / IN_USE).touch()
+        while True:
+            await trio.to_thread.run_sync(self._leftovers.take_reports)
+            with trio.move_on_after(CHECK_SECONDS):
+                await trio.lowlevel.wait_readable(self._listener)
+
+    async def _serve(self) -> None:
+        settings, clock, leftovers = self._load_settings(), self._clock, self._leftovers
+        paths = places(settings.config, settings.environment)
+        passed = {"ingest": adopt(self._listener.dup(), paths.ingest)}
+        node = None
+        async with open_store(paths.directory, clock.now) as store:
+            (self._directory / IN_USE).touch()
+            with self._serving:
+                async with run_role(
+                    settings, store, clock, paths, self._joiner, passed, DELIVERY_SECONDS
+                ) as node:
+                    gc.freeze()
+                    await self._job_ended.wait()
+                    while self._has_waiting_client():  # noqa: ASYNC110
+                        await trio.sleep(POLL_SECONDS)
+            if node:
+                peer = node.peer
+                leftovers.lost[ERROR] = await store.read(lambda db: count_undelivered(db, peer))
+                leftovers.lost[CHECK_IN] = len(await store.read(read_check_ins))
+                leftovers.reason = node.explain_undelivered()
+
+    def _load_settings(self) -> LiveSettings:
+        environment = {
+            name: value for name, value in os.environ.items() if name.startswith(OBEYED_VARIABLES)
+        }
+        environment["AGGREGATOR_NODE_DIRECTORY"] = str(self._directory)
+        environment["AGGREGATOR_SOCKET"] = str(self._directory / SOCKET)
+        environment["AGGREGATOR_SPOOL"] = str(self._directory / SPOOL)
+        return LiveSettings(load(Path(os.devnull), environment), environment)

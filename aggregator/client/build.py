@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 
     Map = dict[str, Any]
 
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
 FRAMES_KNOWN = 4_096  # remembered; then all are forgotten
 LINES_KNOWN = 128  # of another program; its records share most lines of log and stack trace
 SNIPPETS_KNOWN = 256
@@ -68,6 +69,9 @@ class Builder:
         self._thread_context = lru_cache(NAMES_KNOWN)(self._describe_thread)
         self._read_environment()
         self._process = redact_context(describe_process(settings), self._home, self._secrets)
+        # The node may run on another host, and read the record from a shared spool.
+        boot = read_boot_id(BOOT_ID)
+        self._ran_on = {"host": self._process["host"], "boot": boot} if boot else {}
         self._frames: dict[tuple[int, int], tuple[CodeType, Map]] = {}
 
     def record(self, capture: Capture) -> Map:
@@ -90,6 +94,7 @@ class Builder:
             "ended": capture.ended,
             # A program that has been running since release 0.10.0 lacks this attribute.
             "foreign": getattr(capture, "is_from_elsewhere", False),
+            "ran_on": self._ran_on,
             "unless_since": capture.unless_since,
             "counted": getattr(capture, "counted", False),  # a program that runs since 0.3.1 lacks it
             "want": capture.answer is not None,
@@ -104,6 +109,12 @@ class Builder:
         }
         record = {name: value for name, value in fields.items() if value}
         record["message"] = self.redact_message(capture.message)
+        # A program that has been running since release 0.13.1 lacks this attribute.
+        if (host := getattr(capture, "other_host", None)) is not None:
+            record["ran_on"] = {"host": host}
+            record["context"]["host"] = host
+            if not host:
+                del record["context"]["host"]
         return record | self._describe_formats(capture)
 
     def _describe_formats(self, capture: Capture) -> Map:
@@ -271,6 +282,15 @@ def hash_user(user: object) -> str:
     if user is None:
         return ""
     return blake2b(str(user).encode(errors="replace"), digest_size=USER_CHARS // 2).hexdigest()
+
+
+def read_boot_id(path: str) -> str:
+    """Return the id without hyphens, as the journal writes it, or an empty string if the system hides it."""
+    try:
+        with open(path, "rb") as file:
+            return file.read(64).decode(errors="replace").strip().replace("-", "")
+    except OSError:
+        return ""
 
 
 def home() -> str:

@@ -248,7 +248,9 @@ class Capture:
         "machine_facts",
         "message",
         "message_format",
+        "other_host",
         "place",
+        "rank",
         "release",
         "service",
         "settings",
@@ -284,6 +286,9 @@ class Capture:
         self.user: object = None  # the id of the person who met the error
         self.is_foreign = False  # from the log of another program, so this process is not described
         self.is_from_elsewhere = False  # The error occurred on another machine or before this boot.
+        # These two replace the values of this process if a launcher's task has failed. Empty means unknown.
+        self.other_host: str | None = None
+        self.rank: str | None = None
         self.handled = False
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`

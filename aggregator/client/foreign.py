@@ -8,14 +8,13 @@ import os
 import re
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import lru_cache
 
+from aggregator.client.build import BOOT_ID, read_boot_id
 from aggregator.client.settings import read_variable
 from aggregator.output.wrappers import find_syslog_host
 
-BOOT_ID = "/proc/sys/kernel/random/boot_id"
 ROUNDING = 2.0  # seconds; many formats leave out the fraction of a second
 PREFIX_CHARS = 300
 NO_HOSTS = ("", "-", "localhost", "localhost.localdomain")
@@ -44,9 +43,13 @@ class ThisMachine:
         self._names = [each.lower() for each in names if each]
         # The lines of a storm begin with the same time and host, so the last verdict is kept with that beginning.
         self._last_start, self._last_verdict = "", False
-        self._boot = ""
-        with suppress(OSError), open(BOOT_ID, encoding="ascii") as file:
-            self._boot = file.read().strip().replace("-", "")
+        self._boot = read_boot_id(BOOT_ID)
+
+    def is_other_machine(self, host: str, boot: str = "") -> bool:
+        """A container differs only in its host name, and this machine before a reboot only in its boot id."""
+        if boot and not self.is_other_boot(boot):
+            return False
+        return not host or self._is_other_host(host)
 
     def is_other_boot(self, boot: str) -> bool:
         return bool(boot and self._boot) and boot != self._boot

@@ -5,7 +5,7 @@ import os
 import signal
 import time
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from aggregator.client import api
 from aggregator.client.access import DENIED
@@ -19,7 +19,8 @@ from aggregator.client.reported import FinalAnswer, as_exit_status
 from aggregator.client.settings import read_variable
 from aggregator.client.shown import as_counted
 from aggregator.output.failure import Failure, read_failure, read_mixed
-from aggregator.output.slurm import BY_SLURM, End, read_notice
+from aggregator.output.ranks import separate_ranks
+from aggregator.output.slurm import BY_SLURM, End, find_failed_task, read_notice
 from aggregator.output.structured import remove_locals
 from aggregator.output.traces import shorten
 from aggregator.redact import hide_multiline
@@ -46,7 +47,9 @@ def read_outputs(errors: Sequence[str], output: Sequence[str] = (), is_mixed: bo
     errors, output = ([line for line in lines if DENIED not in line] for lines in (errors, output))
     # Only some lines are sent, and alone they may not look like a secret.
     output = hide_multiline(output)
-    return read_mixed(output) if is_mixed else read_failure(hide_multiline(errors), output)
+    if is_mixed:
+        return read_mixed(separate_ranks(output))
+    return read_failure(separate_ranks(hide_multiline(errors)), output)
 
 
 def prepare_trace(lines: Sequence[str]) -> list[str]:
@@ -76,6 +79,37 @@ def _describe_job(name: str, job: Job, failure: Failure) -> tuple[str, str]:
         if crash and (crash.signal != "Killed" or not job.was_killed):
             return f"{name} {crash.end.value}", crash.signal
     return describe(name, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
+
+
+def starts_ranks(program: str) -> bool:
+    """Whether a program runs its command on the hosts of a Slurm job."""
+    return program == "srun" or (program in ("mpiexec", "mpirun") and "SLURM_JOB_ID" in os.environ)
+
+
+def describe_task(own_name: str, host: str = "", rank: str = "") -> dict[str, Any]:
+    """Return the options of a report about a task of `srun`. `own_name` is the setting `host`."""
+    allocated = os.environ.get("SLURM_JOB_NODELIST", "")
+    if not host and "," not in allocated and "[" not in allocated:
+        host = allocated
+    if host == os.environ.get("SLURMD_NODENAME") or not ThisMachine(own_name).is_other_machine(host):
+        return {"rank": rank}
+    # A user who replaces the name of this host does not want to send the names of the others.
+    return {"rank": rank, "other_host": "" if own_name else host}
+
+
+def _locate_failure(job: Job, failure: Failure, own_name: str) -> dict[str, Any]:
+    """Return the options that replace the host and the rank of the batch script."""
+    lines, trace = job.output, None if job.kill else failure.trace
+    if not starts_ranks(name_program(job.arguments)):
+        notices = enumerate(map(read_notice, lines))
+        ends = [index for index, each in notices if each and (each.tasks or each.step)]
+        if not ends:
+            return {}
+        if trace and not trace.source and trace.lines[-1] in lines[ends[-1] :]:
+            return describe_task(own_name)  # The script went on after the failed step.
+    if job.kill in (End.TIME_LIMIT, End.NODE_FAILURE):  # The tasks that Slurm lists are not at fault.
+        return describe_task(own_name)
+    return describe_task(own_name, *find_failed_task(lines, trace.source if trace else ""))
 
 
 def prepare_client(service: str, learned: Mapping[str, str] | None) -> Client | None:
@@ -136,6 +170,7 @@ def report_job(
         is_from_elsewhere=ThisMachine(client.settings.host).has_failed_elsewhere(
             arguments[0], job.output
         ),
+        **_locate_failure(job, failure, client.settings.host),
         **(as_counted(time.time()) if is_counted else {}),
     )
     if id:

@@ -95,9 +95,15 @@ def add_facts(record: dict[str, Any], capture: Capture) -> None:
 
 def _describe_machine(capture: Capture) -> dict[str, str]:
     is_late = time.time() > capture.time + LATE_SECONDS
-    measured = _read_job() if is_late else GAUGE.read(time.monotonic())
-    # A program that has been running since release 0.10.0 or earlier lacks the attribute.
-    return {**measured, **getattr(capture, "machine_facts", {})}
+    # A program that has been running since an earlier release may lack these three attributes.
+    if getattr(capture, "other_host", None) is None:
+        measured = _read_job() if is_late else GAUGE.read(time.monotonic())
+        facts: dict[str, str] = {**measured, **getattr(capture, "machine_facts", {})}
+    else:
+        facts = _read_job()
+    if (rank := getattr(capture, "rank", None)) is not None:
+        facts["rank"] = rank
+    return {name: text for name, text in facts.items() if text}
 
 
 def measure_disk(*, with_read_only_mounts: bool = False) -> dict[str, str]:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from aggregator.client.build import describe_command
 from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, report_hang
-from aggregator.client.job import find_script, name_command, prepare_client
+from aggregator.client.job import describe_task, find_script, name_command, prepare_client, starts_ranks
 from aggregator.client.relay import ERRORS, OUTPUT, Relay
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import choose_messages
@@ -87,7 +87,7 @@ class Silence:
             self._warn_of_redirection()
             return
         try:
-            self._report()
+            self._report(has_ranks=any(starts_ranks(_read_program(each)) for each in processes))
         except Exception as error:  # The relay must keep copying the output.
             self._tell(f"could not report that {self._name} hangs: {type(error).__name__}: {error}")
 
@@ -99,7 +99,7 @@ class Silence:
                 "redirect the output of exec instead"
             )
 
-    def _report(self) -> None:
+    def _report(self, has_ranks: bool) -> None:
         client = prepare_client(self._service, self._read_names())
         if client is None:
             return
@@ -113,6 +113,7 @@ class Silence:
             subject,
             context={**describe_command(self._arguments), "limit": limit},
             logs=self._read_last_lines(client.settings.log_lines),
+            **(describe_task(client.settings.host) if has_ranks else {}),
         )
         self._tell(f"{name} has printed nothing for {limit}; reporting a hang")
 
@@ -137,6 +138,13 @@ def _list_processes(pid: int) -> list[int]:
             with contextlib.suppress(OSError):  # The process may have ended.
                 processes += map(int, Path(path).read_bytes().split())
     return processes
+
+
+def _read_program(pid: int) -> str:
+    try:
+        return os.fsdecode(Path(f"/proc/{pid}/comm").read_bytes().strip())
+    except OSError:
+        return ""
 
 
 def _is_suspended(pid: int) -> bool:

@@ -10,7 +10,7 @@ _OTHERS = re.compile(
     r"|\S{1,255}: line \d{1,9}: |\S{0,99}+ - \S{1,99}+ \[\d\d/[A-Z][a-z]{2}/\d{4}[: ]"
     r"|(?:\[rank\d{1,6}\]:)?\[?[IWEF]\d{3,4} \d\d:|(?:time|ts|level)="
     r"|\{\"(?:time|ts|level|@?timestamp|severity|msg|event)\""
-    r"|(?:srun|slurmstepd): |\S{1,255}:\d{1,9}: \w{0,40}Warning: |\S{1,255}\.service: "
+    r"|(?:srun|slurmstepd(?:-\S{1,99})?): |\S{1,255}:\d{1,9}: \w{0,40}Warning: |\S{1,255}\.service: "
     r"|Task (?:was destroyed but|exception was never)|Future exception was never|Unclosed (?:client session|connector))"
 )
 _SAYS_ERROR = re.compile(
@@ -60,7 +60,7 @@ _NOISE = re.compile(
 )
 # Programs and launchers print many such lines while they end.
 _SHUTDOWN = re.compile(
-    r"^(?:Task was destroyed |Task exception was |Unclosed |Exception ignored |frame #\d|srun: |slurmstepd: "
+    r"^(?:Task was destroyed |Task exception was |Unclosed |Exception ignored |frame #\d|srun: |slurmstepd[:\-]"
     r"|(?:task|future|client_session|connections|connector): [<\[]|\S{1,255} \w{0,40}Warning: "
     r"|(?:\[rank\d{1,6}\]:)?\[?[IWE]\d{3,4} \d\d:|.{0,60}\[launch\.py:|.{0,60} NCCL (?:INFO|WARN) )"
 )

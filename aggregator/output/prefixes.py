@@ -18,7 +18,9 @@ _KNOWN_LINE = re.compile(
     r"(?P<python>(?:  \+ Exception Group )?Traceback \(most recent call last\):$)|╭─{1,200} Traceback "
     r"|(?:    |\t)at \S(?=.{1,400}+(?<=[\d)\]{])$)|goroutine \d{1,18} \[|thread '[^']{0,99}' .{0,22}panicked at "
     r"|\tfrom \S{1,400}:in |(?:(?<=[:|)\]] )|(?<=>:))[^\s:]{1,255}\.rb:\d{1,9}:in [`'][^']{1,99}': "
+    r"|(?<=\d: )Fatal Python error: "
 )
+_LABELLED_CRASH = re.compile(r" {0,9}\d{1,9}: Fatal Python error: ")  # under `srun --label`
 _NO_PREFIX = re.compile(
     r"^(?:E? [\s|+]*+$|[\s|+]*+$|.*(?:[\"'{]\s*+$|\\n|\\t))"
 )  # a margin, or a quotation
@@ -44,7 +46,8 @@ def _learn(lines: Sequence[str]) -> list[re.Pattern[str]]:
     prefixes: list[re.Pattern[str]] = []
     tried: set[str] = set()
     for index, line in enumerate(lines):
-        if not ("at " in line or "Traceback " in line or "goroutine " in line or ":in " in line):
+        is_candidate = "at " in line or "Traceback " in line or "goroutine " in line or ":in " in line
+        if not (is_candidate or _LABELLED_CRASH.match(line)):
             continue
         found = _KNOWN_LINE.search(line.rstrip(), 0, 3 * PREFIX_CHARS)
         prefix = line[: found.start()] if found else ""

@@ -1,6 +1,7 @@
 """The table of the lines in which Slurm says why a job, a step or a task has ended."""
 
 import re
+from collections.abc import Sequence
 from enum import Enum
 from typing import NamedTuple
 
@@ -27,6 +28,16 @@ class Notice(NamedTuple):
     step: str  # It is empty if the line is about the whole job or its batch script.
     tasks: str  # The text includes their node, as in `gpu-7: tasks 0-3`.
     signal: str  # This is the description of a signal, such as `Bus error`.
+
+    @property
+    def host(self) -> str:
+        return self.tasks.partition(": ")[0]
+
+    @property
+    def ranks(self) -> list[range]:
+        """The numbers of the tasks, which Slurm lists as in `0-3,8`."""
+        spans: list[tuple[str, str]] = _SPAN.findall(self.tasks.rpartition(" ")[2])
+        return [range(int(first), int(last or first) + 1) for first, last in spans]
 
     @property
     def is_own_crash(self) -> bool:
@@ -64,6 +75,9 @@ _WORDINGS = (
     (End.CLEAN_UP, rf"\*\*\* (?:JOB|STEP) {_ID} STEPD TERMINATED"),
 )
 _PATTERNS = [(end, re.compile(_SPEAKER + wording)) for end, wording in _WORDINGS]
+_SPAN = re.compile(r"(\d{1,9})(?:-(\d{1,9}))?")
+_LABEL = re.compile(r"(\d{1,9}):(?!\d)")  # `srun --label` puts the task before each line.
+_TORCH_RANK = re.compile(r"\[rank(\d{1,6})\]")
 _HINT = re.compile(r"srun: |slurm|error: (?:\*\*\* |Detected |Job |Step|Exceeded )")
 
 
@@ -76,3 +90,25 @@ def read_notice(line: str) -> Notice | None:
             parts = found.groupdict("")
             return Notice(end, *(parts.get(name, "") for name in ("job", "step", "tasks", "signal")))
     return None
+
+
+def find_failed_task(lines: Sequence[str], source: str) -> tuple[str, str]:
+    """Return the host and the rank that have failed. Each is empty unless the lines leave no doubt.
+
+    `source` is the prefix of the stack trace that is reported.
+    """
+    notices = [each for each in map(read_notice, lines) if each and each.tasks]
+    if label := _LABEL.match(source):
+        failed = [each for each in notices if any(int(label[1]) in span for span in each.ranks)]
+        ranks = {int(label[1])}
+    else:
+        failed = [each for each in notices if each.end is not End.CLEAN_UP]
+        # Slurm kills the other tasks after the first failure.
+        failed = [each for each in failed if each.signal != "Killed"] or failed
+        ranks = {rank for each in failed for span in each.ranks for rank in span[:2]}
+    if torch := _TORCH_RANK.search(source):
+        ranks = {int(torch[1])}
+    elif any("ChildFailedError" in line for line in lines):  # torchrun has several ranks in one task.
+        ranks.clear()
+    hosts = {each.host for each in failed}
+    return hosts.pop() if len(hosts) == 1 else "", str(ranks.pop()) if len(ranks) == 1 else ""

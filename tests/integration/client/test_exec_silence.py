@@ -98,7 +98,9 @@ def test_the_name_has_the_script_but_neither_the_limit_nor_the_lines(node, start
 def test_a_hang_names_the_script_that_a_launcher_runs(node, start, tmp_path):
     (tmp_path / "srun").symlink_to("/bin/sh")
     start("echo ready; read a", "0.2s", "--service", "vision", launcher="./srun")
-    assert wait_for_hang_after(node, "ready")[0]["message"] == "no output from train.sh (vision)"
+    hang = wait_for_hang_after(node, "ready")[0]
+    assert hang["message"] == "no output from train.sh (vision)"
+    assert hang["ran_on"] == {"host": ""}  # Any rank may be the one that hangs.
 
 
 def test_python_prints_at_once_and_a_call_that_holds_the_gil_is_found(node, start):

@@ -1,5 +1,6 @@
 """`exec` tells why Slurm has ended its command. Scripts imitate Slurm's lines and signals."""
 
+import os
 import subprocess
 import sys
 import time
@@ -115,3 +116,33 @@ def test_follow_makes_one_critical_error_of_the_kills_of_each_service(tmp_path):
     first, second, third = (sign_fields(**each).name for each in node.records)
     assert first == second != third
     assert {each["severity"] for each in node.records} == {"critical"}
+
+
+BATCH = {
+    "SLURM_JOB_ID": "7",
+    "SLURM_PROCID": "0",
+    "SLURMD_NODENAME": "cn1",
+    "SLURM_JOB_NODELIST": "cn[1-2]",
+}
+EXITS = [f"srun: error: cn{n}: task {n}: Exited with exit code 1" for n in (1, 2)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("lines", "variables", "host", "rank"),
+    [
+        ([*BUG, EXITS[1]], {}, "cn2", "2"),
+        ([*BUG, EXITS[0]], {}, "here", "1"),
+        ([*BUG, *EXITS], {}, None, None),
+        ([*(f"2: {line}" for line in BUG), *EXITS], {}, "cn2", "2"),
+        ([EXITS[1], *BUG], {}, None, None),
+        ([*BUG, EXITS[1]], {"AGGREGATOR_HOST": "pseudonym"}, None, "2"),
+        (BUG, {"SLURM_PROCID": "5"}, "here", "5"),
+    ],
+)
+def test_a_record_names_the_task_that_failed_or_none(tmp_path, lines, variables, host, rank):
+    (record,) = run_job(tmp_path, lines, **BATCH | variables)
+    facts, name = record["machine_facts"], os.uname().nodename if host == "here" else host
+    assert (record["context"].get("host"), record["ran_on"]["host"]) == (name, name or "")
+    assert (facts["slurm_job"], facts.get("rank")) == ("7", rank)
+    assert ("load" in facts) == ("boot" in record["ran_on"]) == (host == "here")

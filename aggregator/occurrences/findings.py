@@ -14,6 +14,7 @@ CONDITIONS = 8  # of a question
 ERRORS = 5_000  # that a question names, and that findings count; the rarest are left out
 COMPARED = 2_000  # newest occurrences of each node, whose tags are counted
 TAGS, VALUES = 30, 30  # the commonest ones stay in findings
+HOSTS = 1_000  # Findings name at most so many hosts.
 SHOWN_VALUES = 3
 REPEATED = 0.2  # a tag says nothing if less of its occurrences share a value with another one
 
@@ -49,6 +50,8 @@ class Findings(msgspec.Struct, frozen=True, omit_defaults=True):
     compared: int = 0  # occurrences whose tags were counted
     tags: dict[str, TagCounts] = {}
     body: bytes = b""
+    # For each machine that has counted errors of other hosts, this has its newest occurrences by host.
+    hosts: dict[str, dict[str, int]] = {}
 
     def count(self, signatures: Sequence[str]) -> tuple[int, int]:
         """How many occurrences of these errors match, and how many are kept."""
@@ -66,6 +69,27 @@ def count_tags(occurrences: Iterable[Mapping[str, str]]) -> dict[str, TagCounts]
     )
 
 
+def count_hosts(headings: Sequence[Heading]) -> dict[str, dict[str, int]]:
+    """See `Findings.hosts`."""
+    relays = {each.counted_on for each in headings if each.counted_on}
+    return _add_hosts(
+        {machine: {each.machine: each.count}}
+        for each in headings
+        if (machine := each.counted_on or each.machine) in relays
+    )
+
+
+def _add_hosts(parts: Iterable[Mapping[str, Mapping[str, int]]]) -> dict[str, dict[str, int]]:
+    counts = Counter[tuple[str, str]]()
+    for part in parts:
+        for machine, hosts in part.items():
+            counts.update({(machine, host): count for host, count in hosts.items()})
+    added: dict[str, dict[str, int]] = {}
+    for (machine, host), count in counts.most_common(HOSTS):
+        added.setdefault(machine, {})[host] = count
+    return added
+
+
 def combine(question: Question, parts: Sequence[Findings]) -> Findings:
     """The findings of different nodes as one, within the limits."""
     headings = sorted((each for part in parts for each in part.headings), key=lambda each: -each.id)
@@ -81,6 +105,7 @@ def combine(question: Question, parts: Sequence[Findings]) -> Findings:
         compared=sum(part.compared for part in parts),
         tags=_add_tags(part.tags for part in parts),
         body=next((part.body for part in parts if part.body), b""),
+        hosts=_add_hosts(part.hosts for part in parts),
     )
 
 

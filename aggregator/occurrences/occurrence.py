@@ -9,6 +9,7 @@ import zlib
 from typing import Annotated
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Seen
@@ -61,6 +62,8 @@ class Heading(msgspec.Struct, frozen=True, array_like=True):
     # Whether these texts are free of values that a dependency has logged. Nodes up to 0.13.1 drop both fields.
     is_message_public: bool = False
     is_logged_public: bool = False
+    # The machine of the node, if the error occurred elsewhere. `machine` is then empty if that host is unknown.
+    counted_on: Text = ""
 
     @property
     def seconds(self) -> float:
@@ -116,6 +119,12 @@ def make_occurrence(
         raise BadRecord("it is too large")
     terms = list_terms(name_id(id), record, personal, tags)
     return Occurrence(heading, tags | read_version_tags(record, tags), terms, body)
+
+
+def move_to_host(occurrence: Occurrence, host: str) -> Occurrence:
+    """Return an occurrence that names `host` instead of the machine that has counted it."""
+    heading = occurrence.heading
+    return replace(occurrence, heading=replace(heading, machine=host, counted_on=heading.machine))
 
 
 def read_body(body: bytes) -> tuple[ErrorRecord, dict[str, str]]:

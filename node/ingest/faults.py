@@ -15,9 +15,11 @@ import trio
 
 from aggregator import limits
 from aggregator.client.disks import is_out_of_space, measure_fullest_disk
+from aggregator.client.foreign import ThisMachine
 from aggregator.counts.page import window_at
 from aggregator.counts.tally import Seen
 from aggregator.machines.faults import FaultEvidence, find_device, make_fault_record, sign_fault
+from aggregator.machines.hosts import read_ran_on
 from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
@@ -61,6 +63,7 @@ class FaultWatch:
 
     def __init__(self, machine: str, store: Store, counts: CountStore, clock: Clock) -> None:
         self.machine = machine
+        self._here = ThisMachine(machine)
         self._store, self._counts, self._clock = store, counts, clock
         # Evidence is collected for the next batch, and is then committed with that batch.
         # If the commit fails, the evidence waits in `_refused` until trio's clock reaches `retry_at`.
@@ -101,6 +104,9 @@ class FaultWatch:
 
     def notice(self, kind: FaultKind, error: Seen, at: float, frame: memoryview, json: bool) -> None:
         """Examine a record that has the wording of a fault. It occurred `at` these Unix seconds."""
+        ran_on = read_ran_on(frame, json)
+        if ran_on and self._here.is_other_machine(ran_on.host, ran_on.boot):
+            return
         if known := self._evidence.get(kind):
             if not known.first <= at <= known.last:
                 self._evidence[kind] = known._replace(

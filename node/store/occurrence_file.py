@@ -13,7 +13,14 @@ import msgspec
 from msgspec.msgpack import decode, encode
 
 from aggregator.counts.release_names import is_same_release
-from aggregator.occurrences.findings import COMPARED, Findings, Question, count_tags, shorten_name
+from aggregator.occurrences.findings import (
+    COMPARED,
+    Findings,
+    Question,
+    count_hosts,
+    count_tags,
+    shorten_name,
+)
 from aggregator.occurrences.occurrence import Heading, Occurrence
 from node.store.database import measure
 
@@ -155,7 +162,15 @@ def find(db: Connection, question: Question) -> Findings:
         kept={shorten_name(signature): count for signature, count in kept.items()},
         compared=len(tags),
         tags=count_tags(map(decode, tags)),
+        hosts=count_hosts(_read_newest(db, question.signatures)) if question.with_tags else {},
     )
+
+
+def _read_newest(db: Connection, signatures: list[str]) -> list[Heading]:
+    where, values = _make_conditions(Question(signatures))
+    query = f"""SELECT heading FROM occurrences
+        WHERE id IN (SELECT id FROM occurrences WHERE {where} ORDER BY +id DESC LIMIT ?)"""
+    return [decode(each, type=Heading) for (each,) in db.execute(query, (*values, COMPARED))]
 
 
 def _count(db: Connection, where: str, values: Sequence[object]) -> dict[str, int]:

@@ -76,6 +76,7 @@ class OccurrenceFinder:
             common=find_common(found.tags),
             compared=found.compared,
             reach=reach,
+            hosts=found.hosts,
         )
 
     async def open(self, id: int, *, everywhere: bool = True) -> Opened:

@@ -38,6 +38,7 @@ from node.api.errors.timeline import (
     decisions_of,
     events_of,
     find_newest_release,
+    name_hosts,
     series_of,
     shares_of,
 )
@@ -182,6 +183,8 @@ class ErrorList:
         listing = Listing(Scope(), self._search.bins_from(None), "none" if brief else "all", {})
         first_seen = None if is_outage(group) else find_first_seen(group, self._known)
         held = await self._list_held(group)
+        occurrences = await finder.list_of(signatures, listed)
+        shares = await run_in_slices(shares_of(parts, self._known, brief=brief))
         return Detail(
             group=group,
             repository=repository,
@@ -196,7 +199,7 @@ class ErrorList:
             title=outage.title if outage else "",
             hours=hours,
             days=days,
-            shares=await run_in_slices(shares_of(parts, self._known, brief=brief)),
+            shares=name_hosts(shares, occurrences.hosts),
             events=events_of(parts, groups | {self._index.whole_of(group)}, self._state, first_seen),
             decisions=decisions_of(self._state, groups),
             rules=list(map(describe_rule, await run_in_slices(find_rules(group, self._known)))),
@@ -205,7 +208,7 @@ class ErrorList:
             erased=self._find_erasure(signatures),
             code=describe_code(self._state, group, repository, self._settings.config.github.site),
             may_fix=repository.lower() in map(str.lower, self._settings.config.pulls.repositories),
-            occurrences=await finder.list_of(signatures, listed),
+            occurrences=occurrences,
             opened=opened.row if opened else None,
             personal=opened.personal if opened else {},
             lifetime=first_seen

@@ -4,6 +4,8 @@ import re
 from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 
+from msgspec.structs import replace
+
 from aggregator.counts.catalog import chunks
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
@@ -104,6 +106,15 @@ def shares_of(parts: Sequence[Part], known: Knowledge, *, brief: bool = False) -
         further_machines=len(by_id) - len(chosen),
         further_count=by_id.total() - sum(by_id[each] for each in chosen),
     )
+
+
+def name_hosts(shares: Shares, hosts: dict[str, dict[str, int]]) -> Shares:
+    """Replace each machine that has counted errors of other hosts with the hosts of its stored occurrences."""
+    machines = Counter({name: count for name, count in shares.machines.items() if name not in hosts})
+    for name in hosts.keys() & shares.machines.keys():
+        machines.update({host: count for host, count in hosts[name].items() if host})
+    namesakes = {name: count for name, count in shares.namesakes.items() if name not in hosts}
+    return replace(shares, machines=most_frequent(machines), namesakes=namesakes)
 
 
 def events_of(

@@ -54,3 +54,9 @@ class OccurrenceList(msgspec.Struct, frozen=True, kw_only=True):
     common: dict[str, dict[str, int]] = {}  # by tag: its commonest values among the `compared` ones
     compared: int = 0  # the newest of the matching ones
     reach: Reach = Reach()
+    # For each machine that has counted errors of other hosts, this has its newest occurrences by host, whatever the
+    # filter. An unknown host has an empty name.
+    hosts: dict[str, dict[str, int]] = {}
+
+    def has_other_host(self, name: str) -> bool:
+        return any(name in hosts and name != machine for machine, hosts in self.hosts.items())

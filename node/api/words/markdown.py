@@ -101,7 +101,9 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         *(("In common", exact_span(" = ".join(each))) for each in common),
         (
             "Occurrence",
-            exact_span(f"{one.name} at {one.at} on {one.machine}") if (one := detail.opened) else "",
+            exact_span(f"{one.name} at {one.at} on {one.machine or 'an unknown host'}")
+            if (one := detail.opened)
+            else "",
         ),
         ("State", reason_text(row)),
         *((name, exact_span(text)) for name, text in rule_facts(detail.rules)),

@@ -261,3 +261,17 @@ def test_the_comment_that_reopens_a_fault_has_the_new_evidence(shop, start):
     eventually(lambda: node.bundle() and shop.open_issues(), "the reopening")
     comments = str(shop.issues()[0]["comment_list"]).replace("\\", "")
     assert "fallen off the bus (device 0000:3b:00)" in comments.partition("The new evidence is: ")[2]
+
+
+@pytest.mark.long
+def test_show_names_the_hosts_that_share_a_spool(shop, start):
+    node = start(BY_HAND, environment=NAMED)
+    places = [{"host": "cn1", "boot": "other"}, {"host": "cn1"}, {"host": ""}, None]
+    node.report(*(cuda_error(BUG, count=1, ran_on=each) for each in places))
+    (row,) = node.cli("errors")
+    shares = "cn1: 2 (67%), gpu-7: 1 (33%); of 3 with a known machine"
+    eventually(lambda: shares in node.run_cli("show", row["group"]).stdout, "the hosts")
+    with web_process(node) as site, httpx.Client(follow_redirects=True) as browser:
+        page = browser.get(site["address"]).url.join(f"/errors/{row['group']}")
+        assert "text=machine%3Acn1#occurrences" in browser.get(page).text
+        assert browser.get(page, params={"text": "machine:cn1"}).text.count(">cn1</small>") == 2

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from aggregator.client.build import BOOT_ID, read_boot_id
 from aggregator.machines.wordings import FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.steps import finish
@@ -220,3 +221,21 @@ async def test_a_fault_that_an_earlier_release_stored_outlasts_the_upgrade(relea
     async with running(tmp_path) as node:
         (fault,) = await node.ingest.batcher.faults.list_faults()
     assert (fault.kind.value, fault.evidence) == (before["kind"], before["evidence"])
+
+
+@pytest.mark.parametrize(
+    "ran_on",
+    [
+        {"host": "container", "boot": read_boot_id(BOOT_ID)},
+        {"host": "gpu-7.example.org", "boot": "earlier"},
+        "unreadable",
+    ],
+    ids=["container", "reboot", "unreadable"],
+)
+async def test_a_record_is_no_evidence_if_both_its_boot_and_its_host_differ(tmp_path, machine, ran_on):
+    machine.disk, elsewhere = 100, {"ran_on": {"host": "cn2", "boot": "other"}}
+    async with running(tmp_path) as node:
+        await report(node, ECC | elsewhere, NO_SPACE | elsewhere)
+        assert (count_faults(node), sum(node.counts().values())) == ({}, 2)
+        await report(node, ECC | {"ran_on": ran_on})
+        assert count_faults(node) == {GPU_FAULT: 1}

@@ -109,7 +109,7 @@ class Builder:
         }
         record = {name: value for name, value in fields.items() if value}
         record["message"] = self.redact_message(capture.message)
-        # A program that has been running since release 0.13.1 lacks this attribute.
+        # A program that has been running since release 0.14.0 lacks this attribute.
         if (host := getattr(capture, "other_host", None)) is not None:
             record["ran_on"] = {"host": host}
             record["context"]["host"] = host

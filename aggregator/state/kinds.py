@@ -139,8 +139,6 @@ INVITATION = Declared("invitation", OF_NAME, InvitationUse)
 WARNED = Declared("warned", OF_NAME, int, has_type(Whole))
 # the host name of the machine, written by its own node
 MACHINE = Declared("machine", OF_PEER, str, is_host_name)
-# Until this Unix time, the node's counts may include errors of other hosts, so its faults hold no errors.
-SHARED_SPOOL = Declared("shared-spool", OF_PEER, int, has_type(Whole))
 # The value is the Unix time of a clean stop. The node withdraws it when it runs again (see `cluster/absence.py`).
 GOODBYE = Declared("goodbye", OF_PEER, int, has_type(Whole))
 # the node that filed there last; that node withdraws it when its issues are turned off

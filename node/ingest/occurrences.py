@@ -9,7 +9,6 @@ import secrets
 import time
 import zlib
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable
 from functools import partial
 
 import structlog
@@ -24,7 +23,6 @@ from aggregator.records.personal import USER_HASH, redact_personal
 from aggregator.records.record import BadRecord, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import make_private
-from aggregator.state import kinds
 from aggregator.state.erasures import Erasures, milliseconds
 from aggregator.steps import Slowly
 from aggregator.text import one_line
@@ -33,7 +31,6 @@ from node.config.live import LiveSettings
 from node.ingest.known_errors import GENERATION, Generations
 from node.ingest.latest_records import Received, Unread
 from node.ingest.sampler import date_record, leave_out
-from node.store import StoreError
 from node.store.cutoffs import Obeyed
 from node.store.occurrences import OccurrenceStore
 
@@ -56,7 +53,6 @@ LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
 # Redaction may use 8 % of a core, after an initial burst of 0.3 seconds. With writing, that stays under a tenth.
 SHARE, STRETCH = 0.08, 0.3
 QUIET = 1.0  # seconds between two slices while counting is behind
-SHARED_SPOOL_SECONDS = 3_600  # One decision about a shared spool covers the records of this period.
 LAST_SECONDS = 1.0  # of work when the node stops
 
 
@@ -84,8 +80,6 @@ class OccurrenceKeeper:
         self._serials = itertools.count(secrets.randbelow(SERIALS))
         self._machine = settings.config.node.machine_name
         self._here = ThisMachine(self._machine)
-        self._shared_until = 0  # Unix seconds; see `kinds.SHARED_SPOOL`
-        self._shared_longer = trio.Event()
         self._added = trio.Event()
         self._paused_until = 0.0
         settings.on_reload(store.on_reload)
@@ -148,19 +142,6 @@ class OccurrenceKeeper:
                     await trio.sleep(QUIET)
                 self._work()
 
-    async def publish_shared_spool(
-        self, decide: Callable[[str, str, object], Awaitable[None]], peer: str
-    ) -> None:
-        """Tell the fleet when this node counts the errors of other hosts. Runs until cancelled."""
-        while True:
-            await self._shared_longer.wait()
-            self._shared_longer = trio.Event()
-            try:
-                await decide(*kinds.SHARED_SPOOL.change(peer, value=self._shared_until))
-            except StoreError as error:
-                self._shared_until = 0  # The next record of another host causes a retry.
-                log.warning("could not store that other hosts share the spool", reason=str(error))
-
     async def finish(self) -> None:
         end = time.thread_time() + LAST_SECONDS
         while self._queues and time.thread_time() < end:
@@ -200,9 +181,6 @@ class OccurrenceKeeper:
             if ran_on and self._here.is_other_machine(ran_on.host, ran_on.boot):
                 host = one_line(make_private(ran_on.host[: limits.NAME_CHARS]))
                 occurrence = move_to_host(occurrence, host[: limits.MACHINE_CHARS])
-                if ran_on.boot and at > self._shared_until:
-                    self._shared_until = int(at) + SHARED_SPOOL_SECONDS
-                    self._shared_longer.set()
             self.store.add(occurrence)
         except Exception as failure:  # one record must not end the keeping of all others
             reason = str(failure) if isinstance(failure, BadRecord) else type(failure).__name__

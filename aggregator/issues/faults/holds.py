@@ -25,16 +25,7 @@ from aggregator.issues.triage.lookups import find_log
 from aggregator.machines.faults import sign_fault
 from aggregator.machines.wordings import FaultKind
 from aggregator.reason import Reason
-from aggregator.state import (
-    Fact,
-    FactKey,
-    IssueState,
-    canonical,
-    generation_of,
-    joined,
-    kinds,
-    machine_name,
-)
+from aggregator.state import Fact, FactKey, IssueState, canonical, generation_of, joined, machine_name
 from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 
@@ -106,7 +97,7 @@ def find_explaining_faults(
     if not episode or _was_due_before(episode[0].first - BEFORE, group, known):
         return set()
     names = _name_nodes({node for stretch in episode for node in stretch.nodes}, known)
-    if not names or _may_be_from_other_hosts(episode[0].first, names, known):
+    if not names:
         return set()
     periods: dict[str, list[_FaultyPeriod]] = {name: [] for name in names.values()}
     for name in periods:
@@ -134,12 +125,6 @@ def _was_due_before(moment: float, group: str, known: Knowledge) -> bool:
     """Whether the error still waits for an issue because of earlier occurrences."""
     facts = _list_facts(group, known)
     return any(fact.state is not IssueState.FILED and fact.since < moment for _, fact in facts)
-
-
-def _may_be_from_other_hosts(since: float, nodes: Collection[int], known: Knowledge) -> bool:
-    """Counts do not name hosts, so a node that reads a shared spool cannot tell which errors are its own."""
-    peers = known.ledger.cache.peers(nodes).values()
-    return any(since <= (known.shared.read(kinds.SHARED_SPOOL, peer) or 0) for peer in peers)
 
 
 def _list_facts(group: str, known: Knowledge) -> list[tuple[FactKey, Fact]]:

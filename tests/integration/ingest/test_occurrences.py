@@ -350,11 +350,7 @@ async def test_log_fields_are_redacted_and_found_by_their_names(tmp_path):
         assert [(await shop.list(text=text)).matching for text in ("order:70401", "70555")] == [1, 0]
 
 
-async def test_the_fleet_is_told_that_another_host_shares_the_spool(tmp_path):
-    send, decided = trio.open_memory_channel(1)
-    async with keeping(tmp_path) as shop, trio.open_nursery() as nursery:
-        nursery.start_soon(shop.keeper.publish_shared_spool, lambda *each: send.send(each), "peer")
+async def test_occurrence_from_a_shared_spool_names_its_own_host(tmp_path):
+    async with keeping(tmp_path) as shop:
         await shop.report({"message": "no shard", "ran_on": {"host": "cn1", "boot": "other"}})
         assert [row.machine for row in (await shop.list()).rows] == ["cn1"]
-        assert await decided.receive() == ("shared-spool", "peer", int(NOW) + 3_600)
-        nursery.cancel_scope.cancel()

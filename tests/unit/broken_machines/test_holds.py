@@ -327,10 +327,3 @@ def test_a_new_error_is_announced_when_its_hold_ends(fleet, symptom):
     fleet.desk.rule("mute", fault, {"until": "forever"})
     assert finish(held.take([], policy, 1.0 + LOOK)) == [other]
     assert finish(held.take([], policy, 2.0 + 2 * LOOK)) == []
-
-
-def test_a_machine_holds_nothing_while_it_counts_the_errors_of_other_hosts(fleet, symptom):
-    fleet.desk.rule("shared-spool", "gpu-7", int(fleet.world.now) - HOUR)
-    assert fleet.is_held(symptom)
-    fleet.desk.rule("shared-spool", "gpu-7", int(fleet.world.now) + HOUR)
-    assert not fleet.is_held(symptom)

@@ -1,0 +1,28 @@
+# A worker that brings its own node: see docs/reference/private-nodes.md. No cluster has run this file.
+# docs/reference/membership.md#kubernetes creates the secret.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: train
+spec:
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 45   # The node needs up to 15 seconds after the worker has stopped.
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: train
+          image: train:1.4.2              # Your image needs error-aggregator with the extra `light`.
+          command: [aggregator, exec, --, python, train.py]
+          securityContext:
+            runAsUser: 10001
+            runAsGroup: 10001
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          env:
+            - name: AGGREGATOR_INVITATION
+              valueFrom: {secretKeyRef: {name: error-aggregator-light, key: invitation}}
+            - name: AGGREGATOR_NODE_NAME  # The default is the pod's name, which does not identify a faulty machine.
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}

@@ -40,7 +40,7 @@ EXTRAS = {"ci analyze": "ci", "ci report": "ci", "ci template": "ci", "mcp": "mc
 EXTRAS |= {"machines check": "light", "machines clear": "light"}
 # These commands work on a light node. All other commands need the extra `node`.
 LIGHT_COMMANDS = (
-    *("node", "join", "report", "status", "doctor", "reload", "config", "units", "backup", "restore"),
+    *("node", "join", "report", "status", "doctor", "reload", "config", "units"),
     *("errors", "show", "occurrences", "stats", "patterns"),
 )
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127

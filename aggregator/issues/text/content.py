@@ -1,6 +1,7 @@
 """Collects the content of an issue into a `Bundle`: counts, machines, releases and related errors."""
 
 import heapq
+from collections.abc import Mapping
 
 import msgspec
 
@@ -21,6 +22,8 @@ from aggregator.steps import Slowly
 
 SAMPLES = 16  # that a bundle names
 MACHINES = 20  # that are named; further ones are counted
+NAMESAKES = 5_000  # This limit replaces `MACHINES` if machines share a name, as the jobs on one host do.
+NAMES_PER_STEP = 250
 
 
 def bundle(
@@ -95,8 +98,20 @@ def machines_of(
 ) -> Slowly[tuple[tuple[str, ...], int]]:
     """The names of the busiest machines of a total, in order, and the number of the others."""
     shares, number = yield from known.history.machines(total, counts)
-    busiest = heapq.nlargest(MACHINES, zip(shares.values(), shares, strict=True))
-    peers = known.ledger.cache.peers([machine for _, machine in busiest])
-    names = machine_names(known.shared, peers.values())
+    names = yield from _name_busiest(shares, MACHINES, known)
+    if len(shares) > MACHINES and len(set(names)) < len(names):
+        names = yield from _name_busiest(shares, NAMESAKES, known)
+    return names, number - len(names)
+
+
+def _name_busiest(shares: Mapping[int, int], most: int, known: Knowledge) -> Slowly[tuple[str, ...]]:
+    busiest = heapq.nlargest(most, shares, key=lambda machine: (shares[machine], machine))
+    peers, names = dict[int, str](), dict[str, str]()
+    for start in range(0, len(busiest), NAMES_PER_STEP):
+        if start:
+            yield
+        found = known.ledger.cache.peers(busiest[start : start + NAMES_PER_STEP])
+        peers |= found
+        names |= machine_names(known.shared, found.values())
     ordered = sorted(peers, key=lambda machine: (-shares[machine], peers[machine]))
-    return tuple(names[peers[machine]] for machine in ordered), number - len(ordered)
+    return tuple(names[peers[machine]] for machine in ordered)

@@ -57,3 +57,15 @@ def test_real_fleet_keeps_exact_counts_and_one_issue_for_each_bug_after_its_file
     assert all(map(math.isfinite, figures.values())), figures
     assert figures["real fleet, after the kill: issues"] == 20
     assert figures["real fleet, after the kill: wrong counts"] == 0
+
+
+@pytest.mark.slow
+def test_imitated_jobs_are_counted_exactly_and_expire():
+    with ExitStack() as stack:
+        benchmark = Benchmark(parse(["--ranks=8", "--jobs=20"]), stack)
+        figures = {
+            each.name: each.value for each in (*benchmark.measure_ranks(), *benchmark.measure_jobs())
+        }
+    assert figures["ranks: occurrences"] == 2 * 8
+    assert figures["ranks: wrong counts"] == figures["jobs: wrong counts"] == 0
+    assert (figures["jobs: machines"], figures["jobs, 27 hours later: machines"]) == (20, 0)

@@ -1,8 +1,9 @@
-"""Prints what a large fleet costs, beside the goals. It has five parts:
+"""Prints what a large fleet costs, beside the goals. It has seven parts:
 
 full: a real node loads the state of a large fleet. light: a real light node joins a young fleet, and that large one.
 crowd: imitated light nodes call three real full nodes. months: a node has a year of monthly counts.
 real: 30 real full nodes idle, then 60 real light nodes join, and a third of the full nodes are killed.
+ranks: imitated light nodes crash together. jobs: many short-lived light nodes call one real full node, and expire.
 
 Machines are replaced every hour. CPU times are those of the node's process. The exit status is 1 if a goal is missed.
 """
@@ -23,6 +24,7 @@ from typing import NamedTuple
 from node.api.schemas.errors import ErrorFilter
 from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.crowd import measure_crowd
+from tests.benchmarks.fleet_size.jobs import measure_jobs, measure_ranks
 from tests.benchmarks.fleet_size.light import measure_light
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.benchmarks.fleet_size.months import measure_months
@@ -31,7 +33,7 @@ from tests.benchmarks.fleet_size.state import HOUR, PAGE_HOURS, Size, write_stat
 from tests.fleet.founding import KEYS
 from tests.integration import standin
 
-PARTS = ("full", "light", "crowd", "months", "real")
+PARTS = ("full", "light", "crowd", "months", "real", "ranks", "jobs")
 MB = 1e6
 ABOUT = "generated.json"  # beside a generated database
 STALLED = 90.0  # seconds without a new row after which a new node has all that it will get
@@ -134,6 +136,12 @@ class Benchmark:
         yield from measure_crowd(nodes, worker, size, errors, options.minutes, minute, past)
         for node in (*nodes, worker):
             node.kill()
+
+    def measure_ranks(self) -> Iterator[Figure]:
+        return measure_ranks(self._make_node("ranks"), self._options.ranks)
+
+    def measure_jobs(self) -> Iterator[Figure]:
+        return measure_jobs(self._make_node("jobs"), self._options.jobs, self._options.crash_every)
 
     def measure_real(self) -> Iterator[Figure]:
         options, hub = self._options, self._stack.enter_context(standin.started())
@@ -290,6 +298,9 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     )
     add("--real-full-nodes", type=int, default=30, help="in the real fleet (default: %(default)s)")
     add("--real-light-nodes", type=int, default=60, help="in the real fleet (default: %(default)s)")
+    add("--ranks", type=int, default=512, help="that crash together (default: %(default)s)")
+    add("--jobs", type=int, default=5_000, help="that come and go (default: %(default)s)")
+    add("--crash-every", type=int, default=10, help="one in so many jobs crashes (default: %(default)s)")
     add("--machines", type=int, default=usual.machines, help="at a time (default: %(default)s)")
     add("--hours", type=int, help="of members (default: a month; above 200 machines, 26)")
     add("--errors", type=int, default=usual.errors, help="different ones (default: %(default)s)")
@@ -316,6 +327,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     if options.hours is None:
         options.hours = PAGE_HOURS if options.machines > usual.machines else usual.hours
     light = options.light_nodes, options.minutes, options.idle_seconds
+    light += options.ranks, options.jobs, options.crash_every
     if options.hours < PAGE_HOURS or min(*light, options.machines, options.errors, options.issues) < 1:
         parser.error(f"--hours must be at least {PAGE_HOURS}, and the other numbers at least 1")
     if options.real_full_nodes < 2 or options.real_light_nodes < 0:
@@ -338,6 +350,8 @@ def main(arguments: list[str]) -> int:
             "crowd": benchmark.measure_crowd,
             "months": benchmark.measure_months,
             "real": benchmark.measure_real,
+            "ranks": benchmark.measure_ranks,
+            "jobs": benchmark.measure_jobs,
         }
         for figure in (each for part in PARTS if part in options.parts for each in parts[part]()):
             print(figure._replace(goal=None), flush=True)

@@ -130,9 +130,12 @@ class ImitatedNode:
             seen = self._invent_occurrences(error, now)
             self._tallies[signature] = add(self._tallies.get(signature), seen)
             self._crowd.counts[signature] += seen.count
+        self._sign_page(PageKey(self._origin, self._window, 0), list(self._tallies.values()))
+
+    def _sign_page(self, key: PageKey, tallies: list[Tally]) -> None:
         self._sequence += 1
-        key = mark_light(PageKey(self._origin, self._window, 0))
-        page = Page(key, self._sequence, write_body(list(self._tallies.values())))
+        key = mark_light(key)
+        page = Page(key, self._sequence, write_body(tallies))
         sig = self._identity.sign(message_to_sign(page, self._token.fleet, self._token.length))
         self._uncopied[key] = replace(page, signature=sig)
 
@@ -203,7 +206,7 @@ class ImitatedNode:
 
     def _invent_sample(self, error: Error) -> LightSample:
         record = encode(error.record | {"time": time.time(), "logs": invent_logs(self._random)})
-        incarnation = next(iter(self._uncopied)).origin.incarnation
+        incarnation = next(reversed(self._uncopied)).origin.incarnation
         source = error.signature, error.service, error.user
         return LightSample(incarnation, *source, self._window // DAY, 0, self._sample_id(error), record)
 

@@ -36,8 +36,14 @@ For a scheduled job, the fleet also reports an error if a run is missing:
 """
 SCHEDULE = ("--every", "--schedule", "--grace", "--name")
 IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it
-EXTRAS = {"ci analyze": "ci", "ci report": "ci", "ci template": "ci", "mcp": "mcp"}
-EXTRAS |= {"machines check": "light", "machines clear": "light"}
+EXTRAS = {
+    "ci analyze": "ci",
+    "ci report": "ci",
+    "ci template": "ci",
+    "mcp": "mcp",
+    "machines check": "light",
+    "machines clear": "light",
+}
 # These commands work on a light node. All other commands need the extra `node`.
 LIGHT_COMMANDS = (
     *("node", "join", "report", "status", "doctor", "reload", "config", "units"),

@@ -25,6 +25,9 @@ Run CMD, report an error if it fails, and exit with its status.
                       as 30m; CMD keeps running
   --config FILE       report to the socket and the spool that this file names
 
+On a machine without a node, set AGGREGATOR_INVITATION to a light invitation,
+or to the path of a file with one. CMD then gets its own light node.
+
 For a scheduled job, the fleet also reports an error if a run is missing:
 
   --every PERIOD      how often the scheduled job runs, such as 15m or 1d

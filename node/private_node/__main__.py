@@ -10,6 +10,7 @@ import signal
 import socket
 import sys
 from pathlib import Path
+from typing import Any
 
 from aggregator.client.private_node.directory import IN_USE
 from aggregator.client.private_node.invitation import CannotStart
@@ -17,11 +18,15 @@ from aggregator.client.private_node.leftovers import CHECK_SECONDS, Leftovers
 from aggregator.client.private_node.process import MISSING_EXTRA
 from aggregator.client.relay import print_line
 
+# structlog loads these packages if the job's environment has them. They would only take memory from the job.
+UNWANTED_MODULES: dict[str, Any] = dict.fromkeys(("greenlet", "rich", "twisted"))
+
 
 def _main(directory: Path, listener: socket.socket) -> None:
     # All signals stay blocked except this one, with which the node interrupts its own system calls.
     signal.signal(signal.SIGALRM, signal.SIG_IGN)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGALRM])
+    sys.modules.update(UNWANTED_MODULES)
     leftovers = Leftovers(str(directory), listener)
     try:
         from node.private_node.life import run_node

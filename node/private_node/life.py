@@ -21,6 +21,7 @@ from aggregator.cluster.invitation import BadToken
 from aggregator.cluster.light.trouble import BUSY
 from node.clock import SystemClock, YieldToThreads
 from node.cluster import NetworkError, fleet_file
+from node.cluster.network.failures import CROWDED
 from node.cluster.unattended import LONGEST_PAUSE, Joiner, NotAdmittedYet, read_token_file
 from node.config import load, places
 from node.config.live import LiveSettings
@@ -37,6 +38,7 @@ FIRST_PAUSE = (
     1.0  # This is the pause after the first failed join, and after each once the job has ended.
 )
 LAST_CALL_SECONDS = 2.0  # With less time left, errors are safer in the spool than in a node that joins.
+WARN_SECONDS = 1.5  # The node warns if a join still fails after this time.
 POLL_SECONDS = 0.01
 
 
@@ -53,6 +55,8 @@ class _Node:
         self._clock = SystemClock()
         self._joiner = Joiner(directory, [], self._clock)
         self._job_ended = trio.Event()
+        self._unreachable = ""  # This says why the last join has reached no full node.
+        self._has_warned = False
         self._joining, self._serving = trio.CancelScope(), trio.CancelScope()
 
     async def run(self) -> None:
@@ -86,6 +90,7 @@ class _Node:
         except* (BadToken, IdentityError) as errors:
             self._leftovers.reason = ""
             raise CannotStart(errors.exceptions[0]) from None
+        self._warn_once()
         return self._has_joined()
 
     async def _ask_until_admitted(self) -> None:
@@ -93,22 +98,33 @@ class _Node:
         if not token.light:
             raise BadToken("its invitation is for full nodes: make one with `aggregator invite --light`")
         self._leftovers.reason = "no full node has answered in time"
-        pause, has_warned = FIRST_PAUSE, False
+        pause, warn_at = FIRST_PAUSE, trio.current_time() + WARN_SECONDS
         while True:
             try:
                 await self._joiner.join(token)
-            except NotAdmittedYet:
-                self._leftovers.reason = BUSY.cause
             except NetworkError as error:
-                reason = f"{error}: check that a full node runs, and that this host can reach its port"
-                if not has_warned and not self._job_ended.is_set():
-                    print_line(f"this job cannot reach the fleet, and keeps trying: {reason}")
-                    has_warned = True
-                self._leftovers.reason = "" if has_warned else reason
+                self._note_failure(error, is_lasting=trio.current_time() >= warn_at)
             else:
-                return (self._directory / INVITATION).unlink()
+                self._leftovers.reason = self._unreachable = ""
+                (self._directory / INVITATION).unlink()
+                return
             await self._pause(pause)
             pause = min(2 * pause, LONGEST_PAUSE)
+
+    def _note_failure(self, error: NetworkError, *, is_lasting: bool) -> None:
+        """When hundreds of ranks start together, a healthy full node turns some of them away at first."""
+        if isinstance(error, NotAdmittedYet) or CROWDED in str(error):
+            self._leftovers.reason, self._unreachable = BUSY.cause, ""
+            return
+        self._leftovers.reason, self._unreachable = "", str(error)
+        if is_lasting and not self._job_ended.is_set():
+            self._warn_once(". The node keeps trying")
+
+    def _warn_once(self, outlook: str = "") -> None:
+        if self._unreachable and not self._has_warned:
+            self._has_warned = True
+            remedy = "Check that a full node runs, and that this host can reach its port"
+            print_line(f"this job cannot reach the fleet: {self._unreachable}. {remedy}{outlook}")
 
     async def _pause(self, seconds: float) -> None:
         share = random.uniform(0.5, 1)  # noqa: S311  # Ranks that start together must not return together.

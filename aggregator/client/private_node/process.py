@@ -116,6 +116,12 @@ class PrivateNode:
 
     def _spawn(self) -> subprocess.Popen[bytes]:
         descriptor = self._listener.fileno()
+        variables = {
+            "PYTHONPATH": os.pathsep.join(
+                sys.path
+            ),  # In this order, the job's modules do not hide ours.
+            "MALLOC_ARENA_MAX": "1",  # The node's threads take less memory if they share one heap.
+        }
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         try:
             return subprocess.Popen(  # noqa: S603
@@ -124,8 +130,7 @@ class PrivateNode:
                 stdout=subprocess.DEVNULL,
                 stderr=ERRORS,
                 pass_fds=[descriptor],
-                # With our own search path, a `node.py` of the job cannot hide our package.
-                env=self._environment | {"PYTHONPATH": os.pathsep.join(sys.path)},
+                env=self._environment | variables,
                 start_new_session=True,
             )
         finally:

@@ -16,7 +16,7 @@ import trio
 
 from node.cluster import NetworkError
 from node.cluster.network.connection import NOISE, NoiseStream, PrivateStream
-from node.cluster.network.failures import ITSELF, explain_failure, explain_other_peer
+from node.cluster.network.failures import CROWDED, ITSELF, explain_failure, explain_other_peer
 from node.cluster.network.frames import MAX_PAYLOAD, exchange_frames
 from node.cluster.slim_libp2p import FAMILIES
 from node.config.values import checked, host_and_port, is_peer_id, multiaddr_of
@@ -146,7 +146,7 @@ class _Dial:
         if not await private.select(self._protocol):
             raise NetworkError(f"the node at {address} is too old for light nodes: upgrade it")
         if self._protocol == PROTOCOL and await private.read(1) != HAS_PLACE:
-            raise NetworkError(f"the node at {address} is busy with other light nodes")
+            raise NetworkError(f"the node at {address} {CROWDED}")
         stream = NoiseStream(private)
         peer = await stream.shake_hands(self._identity)
         if self._peer and peer != self._peer:

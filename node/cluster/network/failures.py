@@ -5,6 +5,7 @@ from typing import cast
 import trio
 
 FOREIGN = "something answers there, but not as a node of this fleet"
+CROWDED = "is busy with other light nodes"
 ITSELF = "is this node itself"
 _MAYBE = "a different network key, or another program on that port"
 

@@ -80,6 +80,8 @@ def main() -> None:
 
 
 def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
+    from aggregator.client.private_node.extra import has_light_extra
+
     words = [
         word
         for before, word in zip(("", *arguments), arguments, strict=False)
@@ -94,12 +96,6 @@ def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
         f"aggregator: this command needs the extra [{extra}]{for_full} ({error}). "
         f"To install {how} in a clone of error-aggregator (docs/reference/install.md)"
     )
-
-
-def has_light_extra() -> bool:
-    from importlib.util import find_spec
-
-    return all(map(find_spec, ("trio", "msgspec", "noise", "cronsim", "hypercorn")))
 
 
 def prefer_installed_modules() -> None:

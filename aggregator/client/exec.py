@@ -20,7 +20,6 @@ from aggregator.client.cgroup import count_memory_kills
 from aggregator.client.deployment.announcement import EXEC_VARIABLE
 from aggregator.client.deployment.listener import DeploymentListener
 from aggregator.client.exit_status import BY_SIGNAL, REPORTED, as_exit_status, take_status
-from aggregator.client.hosts.container import has_terminal, reap_orphans
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, print_line
 from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
@@ -239,8 +238,10 @@ def _run(
 ) -> int:
     running: list[subprocess.Popen[bytes]] = []
     early: list[int] = []
-    is_first_process = os.getpid() == 1
-    passes_all = unit or (is_first_process and not has_terminal())
+    container = None
+    if os.getpid() == 1:
+        from aggregator.client.hosts import container
+    passes_all = unit or (container and not container.has_terminal())
 
     def pass_on(number: int, _: FrameType | None) -> None:
         if number == signal.SIGTERM:
@@ -256,8 +257,8 @@ def _run(
             signal.signal(number, pass_on)
     process = _start(arguments, relay, variables, unit)
     running.append(process)
-    if is_first_process:
-        reap_orphans(process)
+    if container:
+        container.reap_orphans(process)
     for number in early:
         process.send_signal(number)
     with unit.represent(process) if unit else contextlib.nullcontext():

@@ -17,10 +17,10 @@ import subprocess
 import sys
 import time
 from collections.abc import Generator
-from importlib.util import find_spec
 
 from aggregator.client.connection import JsonLines, connect
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL, is_private_socket
+from aggregator.client.private_node.extra import has_light_extra
 from aggregator.client.private_node.invitation import CannotStart, load_invitation, take_variable
 from aggregator.client.private_node.leftovers import Leftovers
 from aggregator.client.relay import ERRORS, print_line
@@ -46,7 +46,7 @@ def start_private_node() -> PrivateNode | None:
         return None
     try:
         invitation = load_invitation(value)
-        if not (find_spec("trio") and find_spec("msgspec")):
+        if not has_light_extra():
             raise CannotStart(MISSING_EXTRA)
         with _reserve_standard_streams():
             return PrivateNode(invitation)

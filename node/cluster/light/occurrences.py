@@ -29,6 +29,8 @@ class HandedOccurrences:
         taken = occurrences[: max(0, round(self._allowance.left(now)) + OVERDRAFT)]
         self._allowance.spend(len(taken), now)
         for each in taken:
-            self._store.add(replace(each, heading=replace(each.heading, machine=machine)))
+            # If the error occurred on another host, as under `srun`, the occurrence keeps naming that host.
+            field = "counted_on" if each.heading.counted_on else "machine"
+            self._store.add(replace(each, heading=replace(each.heading, **{field: machine})))
         left = round(self._allowance.left(now))
         return left if left >= FEWEST else 0

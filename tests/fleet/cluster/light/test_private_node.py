@@ -260,3 +260,10 @@ def test_first_process_of_a_container_reaps_orphans_and_passes_sigint_on(worker,
     before = ["env", "--default-signal", "unshare", "-rpf", "--kill-child"]
     assert worker.run(script, before=before) == (5, "", [])
     wait_for(lambda: count(full, "no honey") == 1)
+
+
+def test_occurrence_names_the_host_of_the_rank_that_failed(worker, full):
+    notice = "srun: error: cn2: task 1: Exited with exit code 1"
+    worker.run(f"{crash('rice', 'pass')}; echo '{notice}' >&2; exit 1", SLURM_JOB_NODELIST="cn[1-2]")
+    (row,) = wait_for(lambda: [each for each in full.control.errors() if "no rice" in each.title])
+    wait_for(lambda: "cn2: 1 (100%)" in full.run("show", row.signature))

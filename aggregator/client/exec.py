@@ -19,7 +19,13 @@ import time
 from aggregator.client.cgroup import count_memory_kills
 from aggregator.client.deployment.announcement import EXEC_VARIABLE
 from aggregator.client.deployment.listener import DeploymentListener
-from aggregator.client.exit_status import BY_SIGNAL, REPORTED, as_exit_status, take_status
+from aggregator.client.exit_status import (
+    BY_SIGNAL,
+    REPORTED,
+    as_exit_status,
+    list_temporary_directories,
+    take_status,
+)
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, print_line
 from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
@@ -95,7 +101,7 @@ class _Command:
         self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
         self._relay.listener = self._listener
         # A program that reports its own failure creates this file. Nobody can guess the name.
-        reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
+        reported = f"{_choose_mark_directory()}/aggregator-{os.urandom(16).hex()}"
         self._variables = {
             REPORTED: reported,
             SHOWN: f"{reported}-shown",
@@ -197,6 +203,25 @@ def _start_private_node() -> PrivateNode | None:
 def _hand_over_reports() -> None:
     if api := sys.modules.get("aggregator.client.api"):
         api.uninstall()
+
+
+def _choose_mark_directory() -> str:
+    """Return where a program can note that it has reported its failure. Without that note, the failure counts twice."""
+    directories = list_temporary_directories()
+    if os.environ.get("SLURM_JOB_NUM_NODES", "1") != "1":
+        from aggregator.client.private_node.directory import is_private_socket
+        from aggregator.client.settings import SYSTEM_SPOOL, Settings, spool_directory
+
+        # Other hosts may share the spool. With a private node, perhaps nobody reads it, so `exec` must report.
+        settings = Settings()
+        if (
+            not is_private_socket(settings.socket)
+            and (spool := spool_directory(settings)) != SYSTEM_SPOOL
+        ):
+            with contextlib.suppress(OSError):
+                os.makedirs(spool, mode=0o700, exist_ok=True)
+                directories.insert(0, os.path.abspath(spool))
+    return next((each for each in directories if os.access(each, os.W_OK | os.X_OK)), directories[-1])
 
 
 def _find_unit() -> MainProcess | None:

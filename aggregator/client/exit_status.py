@@ -9,6 +9,11 @@ REPORTED = "AGGREGATOR_REPORTED"  # This variable names the file.
 BY_SIGNAL = 128
 
 
+def list_temporary_directories() -> list[str]:
+    """Return the candidates, the best first. TMPDIR may come from another host, and /tmp may be read-only."""
+    return [each for each in (os.environ.get("TMPDIR"), "/tmp", "/dev/shm") if each]  # noqa: S108
+
+
 def take_status(path: str) -> int:
     """Remove the file of a program that has reported its failure. Returns the exit status that it expected, or 0."""
     try:

@@ -19,6 +19,7 @@ import time
 from collections.abc import Generator
 
 from aggregator.client.connection import JsonLines, connect
+from aggregator.client.exit_status import list_temporary_directories
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL, is_private_socket
 from aggregator.client.private_node.extra import has_light_extra
 from aggregator.client.private_node.invitation import CannotStart, load_invitation, take_variable
@@ -29,8 +30,6 @@ from aggregator.client.settings import NO, Settings, read_word, socket_paths, sp
 # Both limits count from the end of the command. They leave `exec` time to end within 15 seconds.
 DELIVERY_SECONDS = 12.5
 KILL_SECONDS = 14.0
-# TMPDIR may be too long for a socket, and a container may have a read-only root.
-OTHER_PARENTS = ("/tmp", "/dev/shm")  # noqa: S108
 PATH_BYTES = 95  # The node refuses longer paths for its other sockets.
 MISSING_EXTRA = "this job's node needs the extra [light]: run `pip install '.[light]'` in a clone of error-aggregator"
 
@@ -148,7 +147,7 @@ class PrivateNode:
 def _make_directory(invitation: bytes) -> tuple[str, socket.socket]:
     """Return a new private directory, and the socket that listens in it. Raises `CannotStart`."""
     reason = ""
-    for parent in filter(None, (os.environ.get("TMPDIR"), *OTHER_PARENTS)):
+    for parent in list_temporary_directories():
         directory = os.path.abspath(os.path.join(parent, _directory_prefix() + os.urandom(6).hex()))
         if len(os.fsencode(os.path.join(directory, SOCKET))) > PATH_BYTES:
             continue

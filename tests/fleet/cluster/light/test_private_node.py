@@ -26,6 +26,7 @@ from aggregator.client.private_node import process
 process.DELIVERY_SECONDS, process.KILL_SECONDS = float(sys.argv[1]), 600
 sys.exit(execute(sys.argv[2:]))
 """
+ON_OTHER_HOST = "unshare -rm sh -c 'mount -t tmpfs tmpfs $TMPDIR; mount -t tmpfs tmpfs /run; \"$@\"' -"
 UNTIL_JOINED = 'until [ -S "${AGGREGATOR_SOCKET%/*}/datagram.sock" ]; do sleep 0.05; done; echo joined'
 
 
@@ -153,7 +154,7 @@ def test_errors_arrive_if_the_node_is_killed(worker, full):
 def test_invitation_in_a_file_also_serves_a_job_that_this_job_submits(worker, full):
     (worker.home / "fleet.txt").write_text(f"{full.invitation.strip()}\r\n", "utf-16")
     show = "printenv AGGREGATOR_SOCKET"
-    script = f"cd /; {show}; aggregator exec {show}; setsid -w aggregator exec {show}; {crash('nuts', 'pass')}"
+    script = f"cd /; {show}; aggregator exec {show}; setsid -w aggregator exec {show}; {crash('nuts')}"
     _, output, lines = worker.run(script, AGGREGATOR_INVITATION='"~/fleet.txt"\r', TMPDIR="/absent")
     outer, inner, submitted = output.split()
     assert outer == inner != submitted
@@ -181,10 +182,15 @@ def stall_node(worker):
 
 
 def test_rank_on_another_host_uses_the_ordinary_spool(worker):
-    hide = "unshare -rm sh -c 'mount -t tmpfs tmpfs $TMPDIR; mount -t tmpfs tmpfs /run; \"$@\"' -"
-    assert worker.run(f"{hide} {crash('dates')}; true") == (0, "", [])
+    assert worker.run(f"{ON_OTHER_HOST} {crash('dates')}; true") == (0, "", [])
     (file,) = worker.spool.iterdir()
     assert b"no dates" in file.read_bytes()
+
+
+def test_crash_on_another_host_is_spooled_once_without_an_invitation(worker):
+    del worker.environment["AGGREGATOR_INVITATION"]
+    assert worker.run(f"{ON_OTHER_HOST} {crash('kale')}", SLURM_JOB_NUM_NODES=2) == (1, "", [])
+    assert [file.suffix for file in worker.spool.iterdir()] == [".spool"]
 
 
 @pytest.mark.parametrize("kind", ["expired", "full nodes", "damaged"])

@@ -31,7 +31,7 @@ from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Container, Mapping, Sequence
+    from collections.abc import Callable, Container, Mapping, Sequence
     from types import FrameType
 
     from aggregator.client.main_process import MainProcess
@@ -268,9 +268,12 @@ def _run(
         from aggregator.client.hosts import container
     passes_all = unit or (container and not container.has_terminal())
 
-    def pass_on(number: int, _: FrameType | None) -> None:
+    def note(number: int) -> None:
         if number == signal.SIGTERM:
             terminations.append(time.time())
+
+    def pass_on(number: int, _: FrameType | None) -> None:
+        note(number)
         if unit:
             unit.received.add(number)
         if passes_all or number in PASSED_ON:
@@ -286,12 +289,27 @@ def _run(
         container.reap_orphans(process)
     for number in early:
         process.send_signal(number)
-    with unit.represent(process) if unit else contextlib.nullcontext():
+    with unit.represent(process) if unit else _avoid_double_signals(process, note):
         try:
             relay.run(process)
         except Exception as error:  # the command runs on
             print_line(f"lost the output of {arguments[0]}: {type(error).__name__}: {error}")
         return process.wait()
+
+
+def _avoid_double_signals(
+    process: subprocess.Popen[bytes], on_signal: Callable[[int], None]
+) -> contextlib.ExitStack:
+    """Slurm sends most signals to every process, and a second signal could interrupt a checkpoint."""
+    stack = contextlib.ExitStack()
+    if "SLURM_JOB_ID" in os.environ:
+        with contextlib.suppress(
+            Exception
+        ):  # Without a further process or thread, every signal is passed on.
+            from aggregator.client.main_process import passing_signals
+
+            stack.enter_context(passing_signals(process, on_signal))
+    return stack
 
 
 def _start(

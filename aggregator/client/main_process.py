@@ -10,7 +10,7 @@ import os
 import signal
 import subprocess
 import threading
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Container, Generator, Mapping
 
 from aggregator.client.cgroup import is_in_our_group
 from aggregator.client.notify_relay import NotifyRelay
@@ -69,38 +69,51 @@ class MainProcess:
         with contextlib.ExitStack() as stack:
             # If TasksMax= allows no more processes or threads, the handlers of `exec` pass each signal on.
             with contextlib.suppress(OSError, RuntimeError):
-                stack.enter_context(self._passing_signals(command))
+                managers = (
+                    0,
+                    1,
+                    os.getppid(),
+                )  # 0 is a terminal, or a systemd outside of our namespace.
+                stack.enter_context(passing_signals(command, self.received.add, managers))
             if self._notify:
                 with contextlib.suppress(RuntimeError):
                     stack.enter_context(self._notify.running(command.pid))
             yield
 
-    @contextlib.contextmanager
-    def _passing_signals(self, command: subprocess.Popen[bytes]) -> Generator[None]:
-        # Only `sigwaitinfo` names the sender, and it needs the signals blocked in all threads.
-        mask = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
-        try:
-            with contextlib.closing(Witness()) as witness:
-                thread = threading.Thread(
-                    target=self._pass_signals, args=(command, witness), daemon=True
-                )
-                thread.start()
-                yield
-                signal.pthread_kill(thread.ident or 0, signal.SIGTERM)
-                thread.join()
-                self.received |= signal.sigpending()
-        finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
-    def _pass_signals(self, command: subprocess.Popen[bytes], witness: Witness) -> None:
-        # 0 is a terminal, or a systemd outside of our namespace.
-        managers = (0, 1, os.getppid())
+@contextlib.contextmanager
+def passing_signals(
+    command: subprocess.Popen[bytes],
+    on_signal: Callable[[int], None],
+    managers: Container[int] | None = None,
+) -> Generator[None]:
+    """Pass on the signals that the command has not received too. Raises `OSError` or `RuntimeError` at the start.
+
+    `managers` are the only senders that may signal all processes at once. By default, any sender may do so.
+    """
+
+    def pass_signals(witness: Witness) -> None:
         while (sent := signal.sigwaitinfo(SIGNALS)).si_pid != os.getpid():
-            self.received.add(sent.si_signo)
-            went_to_all = sent.si_pid in managers and witness.has_received(sent.si_signo, sent.si_pid)
+            on_signal(sent.si_signo)
+            is_manager = managers is None or sent.si_pid in managers
+            went_to_all = is_manager and witness.has_received(sent.si_signo, sent.si_pid)
             if not (went_to_all and is_in_our_group(command.pid)):
                 with contextlib.suppress(PermissionError):  # it has become another user
                     command.send_signal(sent.si_signo)
+
+    # Only `sigwaitinfo` names the sender, and it needs the signals blocked in all threads.
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    try:
+        with contextlib.closing(Witness()) as witness:
+            thread = threading.Thread(target=pass_signals, args=(witness,), daemon=True)
+            thread.start()
+            yield
+            signal.pthread_kill(thread.ident or 0, signal.SIGTERM)
+            thread.join()
+            for number in signal.sigpending():
+                on_signal(number)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def _close_passed(count: int) -> None:

@@ -1,4 +1,4 @@
-"""Finds out whether systemd has sent a signal to all processes of the unit, or only to the main one.
+"""Finds out whether systemd or Slurm has sent a signal to all processes of a unit or job, or only to the main one.
 
 Many workers drop their job at a second SIGTERM, so `exec` must not pass on a signal that the command already has.
 `KillMode=` does not settle this: `systemctl kill` ignores it, and a sandbox or a shutdown keeps us from asking for it.

@@ -43,7 +43,7 @@ def own_lines(errors):
 
 
 def find_children(job):
-    """Return the process ids of the node and the command."""
+    """Return the process ids of the children of `exec`. The first one is the node."""
     return [int(each) for each in Path(f"/proc/{job.pid}/task/{job.pid}/children").read_text().split()]
 
 
@@ -127,7 +127,7 @@ def test_hang_arrives_and_node_outlives_the_signals_of_a_time_limit(worker, full
     job = worker.start("exec sleep 600", "--silence", "1s", SLURM_JOB_ID=7, SLURM_JOB_END_TIME=1)
     assert "reporting a hang" in job.stderr.readline()
     wait_for(lambda: count(full, "Hang") == 1)
-    node, _ = find_children(job)
+    node = find_children(job)[0]
     for number in (signal.SIGUSR1, signal.SIGINT, signal.SIGHUP, signal.SIGXCPU, signal.SIGTERM):
         os.kill(node, number)
     (socket,) = worker.temporary.glob("*/control.sock")
@@ -273,3 +273,20 @@ def test_occurrence_names_the_host_of_the_rank_that_failed(worker, full):
     worker.run(f"{crash('rice', 'pass')}; echo '{notice}' >&2; exit 1", SLURM_JOB_NODELIST="cn[1-2]")
     (row,) = wait_for(lambda: [each for each in full.control.errors() if "no rice" in each.title])
     wait_for(lambda: "cn2: 1 (100%)" in full.run("show", row.signature))
+
+
+def test_signal_of_slurm_reaches_the_command_once(worker):
+    (worker.home / "wait.py").write_text(
+        "from signal import *\n"
+        "pthread_sigmask(SIG_BLOCK, wanted := [SIGUSR1, SIGUSR2])\n"
+        "print('ready', flush=True)\n"
+        "for _ in range(2):\n    print(sigwait(wanted).name, flush=True)\n"
+    )
+    job = worker.start("exec python wait.py", SLURM_JOB_ID=7)
+    assert job.stdout.readline() == "ready\n"
+    for child in find_children(job):
+        os.kill(child, signal.SIGUSR1)
+    assert job.stdout.readline() == "SIGUSR1\n"
+    job.send_signal(signal.SIGUSR1)
+    job.send_signal(signal.SIGUSR2)  # This one goes only to the batch script, as with `scancel --batch`.
+    assert worker.finish(job) == (0, "SIGUSR2\n", [])

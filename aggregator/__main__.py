@@ -91,10 +91,10 @@ def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
     needs_light = words and words[0] in LIGHT_COMMANDS and not has_light_extra()
     extra = EXTRAS.get(" ".join(words[:2]), "light" if needs_light else "node")
     how = "the node: run `make venv`" if extra == "node" else f"it: run `pip install '.[{extra}]'`"
-    for_full = ", or [node] for a full node" if extra == "light" else ""
+    for_full = ". For a full node, run `make venv` there" if extra == "light" else ""
     return (
-        f"aggregator: this command needs the extra [{extra}]{for_full} ({error}). "
-        f"To install {how} in a clone of error-aggregator (docs/reference/install.md)"
+        f"aggregator: this command needs the extra [{extra}] ({error}). "
+        f"To install {how} in a clone of error-aggregator (docs/reference/install.md){for_full}"
     )
 
 

@@ -36,7 +36,7 @@ def explain_denial(settings: Settings) -> str:
         return ""
     if (
         settings.on_absent != "drop"
-        and _may_create(spool_directory(settings))
+        and may_create(spool_directory(settings))
         and is_spool_read(settings)
     ):
         return ""
@@ -65,7 +65,7 @@ def _find_denied_socket(settings: Settings) -> str:
     return denied
 
 
-def _may_create(directory: str) -> bool:
+def may_create(directory: str) -> bool:
     directory = os.path.abspath(directory)
     while directory != "/" and not os.path.exists(directory):
         directory = os.path.dirname(directory)

@@ -4,12 +4,14 @@ import os
 import pwd
 import re
 import socket
+import time
 from pathlib import Path
 from typing import TypeVar
 from urllib.parse import quote, unquote, urlencode
 
 import msgspec
 
+from aggregator.client.private_node.directory import SOCKET as PRIVATE_SOCKET
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import brief
@@ -377,6 +379,7 @@ def name_user() -> str:
 
 def connect(path: Path) -> socket.socket:
     """Raises `Unreachable` unless something listens at `path`."""
+    _wait_for_private_node(path)
     stream = socket.socket(socket.AF_UNIX)
     stream.settimeout(SECONDS)
     try:
@@ -388,6 +391,16 @@ def connect(path: Path) -> socket.socket:
         stream.close()
         raise Unreachable(path, f"no node answers there ({error.strerror or error})") from None
     return stream
+
+
+def _wait_for_private_node(path: Path) -> None:
+    """A job does not wait for its node, which opens the control socket only after it has joined."""
+    deadline = time.monotonic() + SECONDS
+    while not os.path.exists(path) and os.path.exists(path.parent / PRIVATE_SOCKET):
+        if time.monotonic() > deadline:
+            remedy = "check AGGREGATOR_INVITATION, and that a full node runs"
+            raise Unreachable(path, "this job's node has not joined the fleet", remedy)
+        time.sleep(0.05)
 
 
 def _error_in(content: bytes) -> str:

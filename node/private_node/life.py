@@ -97,7 +97,9 @@ class _Node:
         token = read_token_file(self._directory / INVITATION)
         if not token.light:
             raise BadToken("its invitation is for full nodes: make one with `aggregator invite --light`")
-        self._leftovers.reason = "no full node has answered in time"
+        self._leftovers.reason = (
+            "the node has not joined in time, so this host or the fleet is overloaded or cut off"
+        )
         pause, warn_at = FIRST_PAUSE, trio.current_time() + WARN_SECONDS
         while True:
             try:

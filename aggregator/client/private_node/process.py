@@ -18,6 +18,7 @@ import sys
 import time
 from collections.abc import Generator
 
+from aggregator.client.access import may_create
 from aggregator.client.connection import JsonLines, connect
 from aggregator.client.exit_status import list_temporary_directories
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL, is_private_socket
@@ -31,7 +32,10 @@ from aggregator.client.settings import NO, Settings, read_word, socket_paths, sp
 DELIVERY_SECONDS = 12.5
 KILL_SECONDS = 14.0
 PATH_BYTES = 95  # The node refuses longer paths for its other sockets.
-MISSING_EXTRA = "this job's node needs the extra [light]: run `pip install '.[light]'` in a clone of error-aggregator"
+MISSING_EXTRA = (
+    "this job's node needs the extra [light]: "
+    "add it to your install command, as in 'error-aggregator[light] @ git+URL'"
+)
 
 
 def start_private_node() -> PrivateNode | None:
@@ -51,7 +55,8 @@ def start_private_node() -> PrivateNode | None:
             return PrivateNode(invitation)
     except (CannotStart, OSError) as error:
         problem = f"cannot start this job's node ({error})" if isinstance(error, OSError) else error
-        fate = "are dropped" if settings.on_absent == "drop" else f"stay in {spool_directory(settings)}"
+        spool = spool_directory(settings)
+        fate = f"go to {spool}" if settings.on_absent != "drop" and may_create(spool) else "are lost"
         print_line(f"{problem}. The job runs, but its errors {fate}")
         return None
 
@@ -170,6 +175,9 @@ def _fill_directory(directory: str, invitation: bytes) -> socket.socket:
             file.write(invitation)
         listener = undo.enter_context(socket.socket(socket.AF_UNIX))
         listener.bind(os.path.join(directory, SOCKET))
+        os.chmod(
+            listener.getsockname(), 0o660
+        )  # `doctor` expects this mode. The directory keeps others out.
         listener.listen(socket.SOMAXCONN)
         undo.pop_all()
     return listener

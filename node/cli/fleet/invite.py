@@ -132,11 +132,16 @@ def invited_text(invited: Invited) -> str:
         if invited.light
         else f"It gives access to the fleet {invited.fleet} and all its data."
     )
+    for_jobs = (
+        "For a job, set AGGREGATOR_INVITATION to it, and use `aggregator exec`.\n"
+        if invited.light
+        else ""
+    )
     print(
         f"This invitation is a secret, and is not shown again.\n{grants}\n"
         f"It is valid for {machines} until {invited.expires}.\n"
         "On the other machine, run `aggregator join`, and paste the invitation.\n"
-        "Do not pass it as an argument.\n"
+        f"{for_jobs}Do not pass it as an argument.\n"
         f"The other machine must be able to reach one of these addresses:\n{addresses}\n",
         file=sys.stderr,
     )

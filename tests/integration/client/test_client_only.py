@@ -66,7 +66,8 @@ def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: P
         done = run(f"{installed}/bin/aggregator", *arguments, folder=tmp_path)
         assert (done.returncode, done.stdout) == (1, "")
         assert done.stderr.endswith(
-            "To install the node: run `make venv` in a clone of error-aggregator (docs/reference/install.md)\n"
+            "To install it: run `pip install '.[light]'` in a clone of error-aggregator (docs/reference/install.md). "
+            "For a full node, run `make venv` there\n"
         )
         assert len(done.stderr.splitlines()) == 1
 

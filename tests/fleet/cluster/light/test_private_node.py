@@ -162,6 +162,13 @@ def test_invitation_in_a_file_also_serves_a_job_that_this_job_submits(worker, fu
     wait_for(lambda: count(full, "no nuts") == 1)
 
 
+def test_status_and_doctor_examine_the_node_of_their_job(worker):
+    status, output, _ = worker.run("aggregator status && { aggregator doctor; true; }")
+    assert status == 0
+    assert "light node" in output
+    assert "has mode" not in output
+
+
 def test_node_of_the_machine_is_preferred(worker, full):
     script = "ls $TMPDIR; printenv AGGREGATOR_SOCKET AGGREGATOR_INVITATION; true"
     assert worker.run(script, AGGREGATOR_SOCKET=full.socket) == (0, f"{full.socket}\n", [])
@@ -284,6 +291,7 @@ def test_signal_of_slurm_reaches_the_command_once(worker):
     )
     job = worker.start("exec python wait.py", SLURM_JOB_ID=7)
     assert job.stdout.readline() == "ready\n"
+    wait_for(lambda: len(find_children(job)) == 3)  # The third child tells who else got a signal.
     for child in find_children(job):
         os.kill(child, signal.SIGUSR1)
     assert job.stdout.readline() == "SIGUSR1\n"

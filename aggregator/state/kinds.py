@@ -42,6 +42,7 @@ from aggregator.state.patterns import Pattern
 from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.returns import ReleaseReturn
+from aggregator.state.runs import ServiceRuns
 from aggregator.state.standing import Standing
 from aggregator.state.triage import Assigned, Deed, IssueLog, Labelled, Resolution
 
@@ -119,6 +120,7 @@ CI_ERROR = Declared("ci-error", OF_GROUP, CiError)  # whether it is broken, fixe
 # how often a CI failure has returned after a merged fix
 PULL_ROUND = Declared("pull-round", OF_ISSUE, PullRound)
 JOB = Declared("job", OF_GROUP, ScheduledJob)  # a scheduled job, under the group of its missed runs
+RUNS = Declared("runs", OF_NAME, ServiceRuns)  # the recent releases of a service in one environment
 MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 PATTERN = Declared("pattern", OF_NAME, Pattern)  # the messages that are counted under that name
 RULE = Declared("rule", OF_NAME, Rule)  # who hears of which errors

@@ -1,6 +1,6 @@
 """Common questions about decisions: merges, mutes, generations and the names of machines."""
 
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -10,6 +10,7 @@ from aggregator.state.erasures import Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
 from aggregator.state.patterns import Pattern, index_patterns, is_pattern
 from aggregator.state.rules import Rules, index_rules
+from aggregator.state.runs import ServiceRuns
 from aggregator.state.shared import SharedState
 from aggregator.upgrade.names import serve_old_names
 
@@ -158,3 +159,15 @@ def first_name(shared: SharedState, repository: str) -> str:
 
 
 __getattr__ = serve_old_names(__name__)
+
+
+def runs_of(shared: SharedState) -> Mapping[str, Sequence[ServiceRuns]]:
+    """For each service that announces itself, its recent releases in each environment."""
+    return shared.derived(kinds.RUNS.name, _index_runs)
+
+
+def _index_runs(decisions: Iterable[Decision]) -> dict[str, list[ServiceRuns]]:
+    by_service: dict[str, list[ServiceRuns]] = {}
+    for runs in (kinds.RUNS.parse(each.value) for each in decisions if each.value):
+        by_service.setdefault(runs.service, []).append(runs)
+    return by_service

@@ -97,8 +97,8 @@ class SharedState:
         self._replace(decision.kind, decision.subject, decision)
         for listener in self._listeners:
             listener(decision)
-        # The record of our own labels gives the filer no reason to update an issue.
-        if decision.kind != kinds.LABELS.name:
+        # These records give the filer no reason to update an issue.
+        if decision.kind not in (kinds.LABELS.name, kinds.RUNS.name):
             self._changed.update(decision.subject.split(" "))  # some subjects name two groups
         return True
 

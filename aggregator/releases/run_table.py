@@ -1,0 +1,117 @@
+"""A full node's working copy of the decisions `runs`. It takes reports at once, and is written in batches.
+
+Of two concurrent decisions, one replaces the other. So a node joins each arriving decision with its own recent
+changes, and writes again if the decision lacks one of them.
+"""
+
+from collections.abc import Iterable, Sequence
+from hashlib import blake2b
+
+from aggregator.counts.day import DAY
+from aggregator.releases.witnesses import describe_run, with_report, with_run
+from aggregator.state.runs import (
+    LEASE,
+    WITNESS_CHARS,
+    RunReport,
+    ServiceRuns,
+    WitnessedRun,
+    join_releases,
+)
+
+MOST_SERVICES = 1_000  # A service counts once for each of its environments.
+
+_Key = tuple[str, str]  # service and environment
+
+
+class RunTable:
+    def __init__(self) -> None:
+        self.refused = 0  # This many reports found no room.
+        self._stored: dict[str, ServiceRuns] = {}  # by subject
+        self._changed: dict[str, ServiceRuns] = {}  # These have this node's changes, by subject.
+        self._subjects: dict[_Key, str] = {}
+        # Each release has the last report of a machine that runs it and is not its witness.
+        self._standbys: dict[tuple[str, str, str], WitnessedRun] = {}
+
+    def on_stored(self, subject: str, runs: ServiceRuns) -> None:
+        self._assign(subject, _key_of(runs))
+        self._stored[subject] = runs
+        if own := self._changed.get(subject):
+            self._changed[subject] = join_releases(runs, own.releases)
+
+    def list_unwritten(self) -> dict[str, ServiceRuns]:
+        return {name: runs for name, runs in self._changed.items() if runs != self._stored.get(name)}
+
+    def expire(self, now: int) -> None:
+        self._standbys = {
+            names: run for names, run in self._standbys.items() if now < run.last_seen + run.lease
+        }
+
+    def record(self, reports: Sequence[RunReport], peer: str, now: int) -> bool:
+        """Take the reports of one machine. Returns whether it is the witness of a release."""
+        machine, is_witness = peer[-WITNESS_CHARS:], False
+        for report in reports:
+            subject = self._find_subject(_key_of(report), now)
+            if subject is None:
+                self.refused += 1
+                continue
+            old = self._read(subject) or ServiceRuns(*_key_of(report))
+            new = with_report(self._hand_over(old, report, reports, machine), report, machine, now)
+            if new != old:
+                self._changed[subject] = new
+            if release := new.find(report.release):
+                is_witness |= release.run.witness == machine
+                self._note_standby(report, describe_run(report, machine, now), release.run)
+        return is_witness
+
+    def _hand_over(
+        self, runs: ServiceRuns, report: RunReport, reports: Iterable[RunReport], machine: str
+    ) -> ServiceRuns:
+        """If a deploy reaches the witness first, the old release must not seem ended until another machine calls.
+
+        The standby may have stopped since its report. So it does not take over from a witness whose program died.
+        """
+        release, standby = runs.find(report.release), self._standbys.get(report.names)
+        if report.is_running or not release or not standby:
+            return runs
+        if release.run.witness != machine or standby.witness == machine or not release.run.lease:
+            return runs
+        is_replaced = any(
+            _key_of(each) == _key_of(report) and each.first_start > report.since for each in reports
+        )
+        return with_run(runs, release, self._standbys.pop(report.names)) if is_replaced else runs
+
+    def _note_standby(self, report: RunReport, run: WitnessedRun, witnessed: WitnessedRun) -> None:
+        standby = self._standbys.get(report.names)
+        if run.lease and run.witness != witnessed.witness:
+            self._standbys[report.names] = run
+        elif standby and standby.witness == run.witness:
+            del self._standbys[report.names]
+
+    def _read(self, subject: str) -> ServiceRuns | None:
+        return self._changed.get(subject) or self._stored.get(subject)
+
+    def _find_subject(self, key: _Key, now: int) -> str | None:
+        """Decisions are never deleted, so at the limit a new service takes over the decision of an idle one."""
+        if subject := self._subjects.get(key):
+            return subject
+        subject = blake2b("\0".join(key).encode(), digest_size=8).hexdigest()
+        if len(self._subjects) >= MOST_SERVICES or self._read(subject):
+            every = self._stored | self._changed
+            subject = min(every, key=lambda each: (every[each].last_seen, each))
+            # Machines report an ended release for a day, which would bring it back.
+            if every[subject].last_seen > now - DAY - LEASE:
+                return None
+        self._assign(subject, key)
+        return subject
+
+    def _assign(self, subject: str, key: _Key) -> None:
+        former = self._read(subject)
+        if former and _key_of(former) != key:
+            self._subjects.pop(_key_of(former), None)
+            self._stored.pop(subject, None)
+            self._changed.pop(subject, None)
+        self._subjects[key] = subject
+
+
+def _key_of(named: ServiceRuns | RunReport) -> _Key:
+    return named.service, named.environment

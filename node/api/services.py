@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from node.store.occurrences import OccurrenceStore
     from node.store.state import StateStore
     from node.tasks.issues import IssueService
+    from node.tasks.runs import RunService
     from node.tasks.schedules import ScheduleService
 
 
@@ -53,6 +54,7 @@ class Services:
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
     troubles: "TroubleWatch | None" = None
     faults: "FaultWatch | None" = None
+    runs: "RunService | None" = None
 
     @cached_property
     def filers(self) -> "Filers":

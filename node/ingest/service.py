@@ -20,6 +20,7 @@ from node.ingest.defences.descriptors import on_alarm
 from node.ingest.delivery import Delivery, deliver, pack
 from node.ingest.messages import Answer
 from node.ingest.receiver import Receiver
+from node.ingest.run_files import RunFiles
 from node.ingest.sentry_check_ins import FailedRuns
 from node.ingest.sockets import NOTHING, Bound, Passed, bind
 from node.ingest.spool import SpoolReader
@@ -54,6 +55,7 @@ class IngestService:
         self.losses = self.batcher.losses.found
         self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
+        self.run_files = RunFiles()
         self.failed_runs = FailedRuns(self.batcher)
         self._config = config
         self._places = places

@@ -52,6 +52,7 @@ from node.tasks.changes import ChangeService
 from node.tasks.comments import CommentService
 from node.tasks.issues import IssueService, OtherNodes
 from node.tasks.misses import MissService, Outlets
+from node.tasks.runs import RunService
 from node.tasks.schedules import ScheduleService
 from node.upgrade.fleet import keep_port
 
@@ -160,6 +161,7 @@ async def build(
         faults=ingest.batcher.faults,
         salts=[issue_key, fleet.id] if fleet else [issue_key],
         troubles=TroubleWatch(context, state, cluster, github, notifier),
+        runs=RunService(context, state, ingest.run_files.list_programs),
     )
     notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(
@@ -264,6 +266,8 @@ async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
             deadline = await stop_listening(inner, services.ingest)
         if keeper := services.ingest.batcher.keeper:
             await keeper.finish()
+        if services.runs:
+            await services.runs.catch_up()
         if cluster and cluster.is_running:
             await publish_filer(services.context, cluster.election, services.state)
             await cluster.leave(deadline)
@@ -306,6 +310,8 @@ async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -
     await nursery.start(serve_sentry, settings, parts.sentry, passed.get("sentry"))
     nursery.start_soon(parts.ci.run)
     nursery.start_soon(parts.misses.run)
+    if services.runs:
+        nursery.start_soon(services.runs.run)
 
 
 async def expire(

@@ -39,6 +39,7 @@ from node.store import Operation, StoreError
 from node.store.state import StateStore
 from node.store.store import Sample, put_samples
 from node.tasks.issues import BundleResult, IssueService, OtherNodes
+from node.tasks.runs import RunService
 from tests.memory_database import MemoryDatabase
 from tests.unit.factories import ALICE, name, tally
 
@@ -126,6 +127,7 @@ class FakeView:
         github.token = GitHubToken("GITHUB_TOKEN", TokenKind.CLASSIC, Secret("x"))
         self.issues = IssueService(context, self.known, state, OtherNodes(), github, b"k" * 32)
         faults = FaultWatch("alice", context.store, cast("Any", None), self.clock)
+        self.programs = []  # These have announced themselves on this machine.
         self.services = Services(
             context=context,
             known=self.known,
@@ -140,11 +142,16 @@ class FakeView:
                     ended_at={},
                     spool=SimpleNamespace(unreadable={}, denied_at={}),
                     batcher=SimpleNamespace(faults=faults),
+                    run_files=SimpleNamespace(list_programs=self.list_programs),
                 ),
             ),
             notifier=Notifier(context, self.known, 900, None),
             loop=LoopDelay(),
+            runs=RunService(context, state, self.list_programs),
         )
+
+    async def list_programs(self):
+        return list(self.programs)
 
     @property
     def application(self) -> Starlette:

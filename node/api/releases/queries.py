@@ -115,6 +115,8 @@ class ReleaseQueries(ErrorQueries):
     async def _begin_review(self, environment: str, against: str = "") -> ReleaseReview:
         """Bring everything up to the present counts."""
         await self._catch_up()
+        if self._services.runs:
+            await self._services.runs.catch_up()
         if not why_not_ready(self._services):
             await self._issues.outages.cover_new_errors()
             await record_returns(self._services)

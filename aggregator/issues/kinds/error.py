@@ -19,6 +19,7 @@ from aggregator.issues.knowledge import (
     filed_number,
     first_release,
     has_only_extension_errors,
+    services_of,
     signatures_of,
 )
 from aggregator.issues.life.endings import (
@@ -40,6 +41,7 @@ from aggregator.issues.life.recurrence import (
 from aggregator.issues.life.regression import explain_return
 from aggregator.issues.life.release_order import find_release_before
 from aggregator.issues.life.releases import Span, find_spans
+from aggregator.issues.life.running import list_first_starts
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
@@ -140,7 +142,9 @@ class ErrorIssue(IssueKind):
         names = joined(known.shared, group)
         pulls = filter(None, (known.shared.read(kinds.PULL, each, repository) for each in names))
         unfixed = frozenset(release for pull in pulls for release in pull.releases)
-        return Evidence(max((span.counts.last for span in spans), default=0.0), spans, unfixed)
+        last = max((span.counts.last for span in spans), default=0.0)
+        starts = list_first_starts(services_of(group, known, counts), known)
+        return Evidence(last, spans, unfixed, starts=starts)
 
     def judge_ending(
         self, subject: Subject, ending: Ending, grace: float, window: int

@@ -5,6 +5,7 @@ from typing import Protocol
 from aggregator.github import Issue
 from aggregator.issues.life.endings import Progress
 from aggregator.issues.life.releases import Span
+from aggregator.issues.life.running import FirstStarts
 from aggregator.issues.task import FilingSettings, FilingTask
 from aggregator.state import SharedState
 from aggregator.state.closing import Closing
@@ -15,6 +16,8 @@ class FiledView(Protocol):
     window: int
 
     def closing(self, group: str) -> Closing | None: ...
+    def first_starts(self, group: str) -> list[FirstStarts]: ...
+
     def spans(self, group: str, *moments: float) -> list[Span]: ...
 
 

@@ -17,6 +17,7 @@ from aggregator.issues.life.releases import (
     has_unseen_release,
     is_after,
 )
+from aggregator.issues.life.running import FirstStarts, find_earlier_commits
 from aggregator.issues.life.versions import find_lower_releases
 from aggregator.reason import Reason
 from aggregator.state.closing import Closing
@@ -53,6 +54,7 @@ class Evidence(NamedTuple):
     # releases that failed before our pull request was merged
     unfixed: frozenset[UserRelease] = frozenset()
     outage_since: float = 0.0  # when the latest outage of this name began; 0: it is no outage
+    starts: Sequence[FirstStarts] = ()
 
 
 def ending_of(closing: Closing, order: Resolution | None) -> Ending:
@@ -68,7 +70,8 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
         return back if order or is_after(last, at) else Progress("resolved", Reason.CLOSED_QUIET, at)
     old = evidence.unfixed.union(closing.releases if closing else failed_before(spans, at, window))
     recent = order.recent if order else closing and closing.counted
-    lower = find_lower_releases(spans, at, {name for _, name in old}.union(recent or ()))
+    failed = {name for _, name in old}.union(recent or ())
+    lower = find_lower_releases(spans, at, failed) | find_earlier_commits(spans, evidence.starts, failed)
     if order and not evidence.outage_since and has_unseen_release(spans, at, order.recent, lower):
         return back._replace(is_regression=True)
     if last <= at + grace:

@@ -20,6 +20,7 @@ from aggregator.issues.knowledge import (
     signatures_of,
 )
 from aggregator.issues.life.releases import Span, find_spans
+from aggregator.issues.life.running import FirstStarts, list_first_starts
 from aggregator.issues.rules.counting import counted_in
 from aggregator.issues.task import OWN_LABEL
 from aggregator.issues.text.content import Bundle, bundle
@@ -84,6 +85,9 @@ class Filed:
 
     def services(self, group: str) -> frozenset[str]:
         return services_of(group, self.known, self._services)
+
+    def first_starts(self, group: str) -> list[FirstStarts]:
+        return list_first_starts(self.services(group), self.known)
 
     def total(self, group: str) -> Total | None:
         """The counts of a canonical group, from the services of this repository."""

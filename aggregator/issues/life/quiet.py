@@ -44,6 +44,7 @@ from aggregator.issues.life.closings import Case, is_app
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.review import draw, may_edit, review_issue
+from aggregator.issues.life.running import find_stopped_services
 from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.life.turns import change_issue
 from aggregator.issues.listing import comment_once
@@ -171,7 +172,7 @@ def _take_step(case: Case, now: float) -> Steps[None]:
     if body == issue.body:  # A person's words leave no room for the line.
         return
     if step.is_closing:
-        yield from _close(case, issue, body, step.status)
+        yield from _close(case, issue, body, step.status, now)
         return
     # The label may remain from a closing that was interrupted, or that a person has undone.
     was_announced = bool((old := read_status(issue.body)) and old.closes)
@@ -180,10 +181,11 @@ def _take_step(case: Case, now: float) -> Steps[None]:
     yield from change_issue(case, issue, plan)
 
 
-def _close(case: Case, issue: Issue, body: str, status: IssueStatus) -> Steps[None]:
+def _close(case: Case, issue: Issue, body: str, status: IssueStatus, now: float) -> Steps[None]:
     """Each request may be repeated. Without the label, the closing would count as a fix, so its failure ends this."""
     yield from ask(AddLabels(issue.repository, issue.number, (STALE_LABEL,)))
-    event, text = f"quiet-{issue.number}-{status.last}", describe_quiet_closing(status.last)
+    stopped = find_stopped_services(case.filed.services(case.group), case.filed.shared, now)
+    event, text = f"quiet-{issue.number}-{status.last}", describe_quiet_closing(status.last, stopped)
     yield from comment_once(case.settings, issue, event, text, case.settled)
     yield from ask(EditIssue(issue.repository, issue.number, body, open=False, state_reason="completed"))
     yield from review_issue(case)  # It records the closing, so that every node recognises a return.

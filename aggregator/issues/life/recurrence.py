@@ -123,7 +123,8 @@ def find_ending(work: WorkView, closing: Closing) -> Ending:
 def evidence_of(work: WorkView) -> Evidence:
     bundle = work.task.bundle
     spans = [] if bundle.outage_since else spans_of(work)
-    return Evidence(bundle.total.last, spans, bundle.unfixed, bundle.outage_since)
+    starts = work.listed.filed.first_starts(work.task.group) if spans else ()
+    return Evidence(bundle.total.last, spans, bundle.unfixed, bundle.outage_since, starts)
 
 
 def spans_of(work: WorkView, *moments: float) -> list[Span]:

@@ -1,8 +1,9 @@
 """The first line of an issue whose error has stopped, and the comment that closes the issue."""
 
 import re
+from collections.abc import Mapping
 
-from aggregator.issues.text.render import IssueStatus, hide_status, replace_status
+from aggregator.issues.text.render import IssueStatus, enumerated, hide_status, replace_status
 from aggregator.text import long_date, plural
 
 # The machines, services and releases in a first line, whether it is busy or quiet.
@@ -28,8 +29,17 @@ def with_quiet_line(body: str, status: IssueStatus, *, is_closed: bool = False) 
     return replace_status(body, f"{line} {hide_status(status)}")
 
 
-def describe_quiet_closing(last: float) -> str:
-    return (
+def describe_quiet_closing(last: float, stopped: Mapping[str, int] | None = None) -> str:
+    """`stopped` has the error's services that no longer run, with the times at which they last ran."""
+    text = (
         f"This error has not occurred since {long_date(last)}, so the issue is closed as stale. "
         "It reopens if the error occurs again in any release."
+    )
+    if not stopped:
+        return text
+    names = enumerated(sorted(stopped))
+    fact = f"service {names} no longer runs" if len(stopped) == 1 else f"services {names} no longer run"
+    return (
+        f"{text}\n\nThe {fact}, so the bug may still exist. "
+        f"The last run that the fleet saw was on {long_date(max(stopped.values()))}."
     )

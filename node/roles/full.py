@@ -222,6 +222,8 @@ async def connect(parts: Parts) -> None:
         counts.on_pages(cluster.handover.add_pages)
         counts.on_samples(cluster.samples.add)
         state.on_commit(cluster.gossip.add_state)
+        if services.runs:
+            cluster.light.on_runs(services.runs.record)
         cluster.set_notifier(notifier.notifies, lambda: notifier.offer)
         cluster.direct.serve(filers.TOPIC, bytes, services.filers.answer)
         cluster.direct.serve(remote_runs.TOPIC, str, parts.requested_runs.answer)

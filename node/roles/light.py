@@ -4,6 +4,7 @@ import contextlib
 import socket
 from collections.abc import AsyncGenerator
 from functools import partial
+from typing import NamedTuple
 
 import structlog
 import trio
@@ -21,7 +22,9 @@ from node.config import Config, Places
 from node.config.live import LiveSettings
 from node.config.schema import Node
 from node.context import Context
+from node.ingest.occurrences import OccurrenceKeeper
 from node.ingest.otlp import SdkReceiver
+from node.ingest.run_files import LOOK_SECONDS, ListPrograms
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.ports import serve_port, serve_sentry, serve_socket_on_demand
@@ -37,6 +40,14 @@ LOOK = 10.0  # seconds between two looks at the delay of the event loop
 EXPIRE_EVERY = 300.0  # seconds
 
 
+class _Parts(NamedTuple):
+    services: LightServices
+    counts: CountStore
+    sentry: SdkReceiver
+    eraser: Eraser
+    keeper: OccurrenceKeeper
+
+
 @contextlib.asynccontextmanager
 async def run_role(
     settings: LiveSettings,
@@ -48,6 +59,44 @@ async def run_role(
     leaving: float = LEAVING,
 ) -> AsyncGenerator[Running]:
     """At the end, the node has `leaving` seconds to deliver its errors."""
+    config = settings.local.config
+    services, counts, sentry, eraser, keeper = await _build(settings, store, clock, paths, joiner)
+    sender, ingest = services.sender, services.ingest
+    state = LightState(services)
+
+    async with trio.open_nursery() as nursery:
+        if sender:
+            await nursery.start(sender.run)
+            nursery.start_soon(_report_programs, ingest.run_files.list_programs, sender)
+        nursery.start_soon(expire, counts, sender, config, clock)
+        nursery.start_soon(services.loop.run)
+        nursery.start_soon(eraser.run)
+        nursery.start_soon(keeper.run)
+        load = partial(_load_control_server, services, paths)
+        await nursery.start(serve_socket_on_demand, passed.get("control"), paths.control, load)
+        if config.control.metrics:
+            await nursery.start(_serve_metrics, services, config.control.metrics)
+        await nursery.start(ingest.run, passed)
+        nursery.start_soon(sentry.backlog.run)
+        await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
+        yield Running(
+            nursery,
+            services.context.peer,
+            state,
+            state.summary_line,
+            sender.explain_undelivered if sender else str,
+        )
+        await sentry.backlog.drain()
+        deadline = await stop_listening(nursery, ingest, leaving)
+    await keeper.finish()
+    if sender:  # all accepted records are stored by now
+        sender.on_programs(await ingest.run_files.list_programs())
+        await sender.finish(deadline)
+
+
+async def _build(
+    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner
+) -> _Parts:
     config = settings.local.config
     identity, fleet, _, counts = await open_machine(settings, store, clock, paths, joiner)
     context = Context(settings, store, clock, identity.peer)
@@ -84,34 +133,13 @@ async def run_role(
         clock.now(),
         faults=ingest.batcher.faults,
     )
-    state = LightState(services)
+    return _Parts(services, counts, sentry, eraser, keeper)
 
-    async with trio.open_nursery() as nursery:
-        if sender:
-            await nursery.start(sender.run)
-        nursery.start_soon(expire, counts, sender, config, clock)
-        nursery.start_soon(services.loop.run)
-        nursery.start_soon(eraser.run)
-        nursery.start_soon(keeper.run)
-        load = partial(_load_control_server, services, paths)
-        await nursery.start(serve_socket_on_demand, passed.get("control"), paths.control, load)
-        if config.control.metrics:
-            await nursery.start(_serve_metrics, services, config.control.metrics)
-        await nursery.start(ingest.run, passed)
-        nursery.start_soon(sentry.backlog.run)
-        await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
-        yield Running(
-            nursery,
-            identity.peer,
-            state,
-            state.summary_line,
-            sender.explain_undelivered if sender else str,
-        )
-        await sentry.backlog.drain()
-        deadline = await stop_listening(nursery, ingest, leaving)
-    await keeper.finish()
-    if sender:  # all accepted records are stored by now
-        await sender.finish(deadline)
+
+async def _report_programs(list_programs: ListPrograms, sender: LightSender) -> None:
+    while True:
+        sender.on_programs(await list_programs())
+        await trio.sleep(LOOK_SECONDS)
 
 
 def _load_control_server(services: LightServices, paths: Places) -> Serve:

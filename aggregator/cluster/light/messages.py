@@ -15,11 +15,13 @@ from aggregator.counts.tally import MAX_USER, OTHERS, Key
 from aggregator.occurrences.occurrence import Occurrence
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.erasures import ErasureOffer
+from aggregator.state.runs import RunReport
 from aggregator.text import UNREADABLE, brief
 
 PAGES_SENT = 64  # in one request
 SAMPLES_SENT = 64
 CHECK_INS_SENT = 64
+RUNS_SENT = 64
 OCCURRENCES_SENT = 200
 REQUEST_BYTES = 512 * 1024  # of the bodies and records in one request
 ADDRESSES = 16  # in one receipt
@@ -62,6 +64,14 @@ class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
     erasures: Hash | None = None  # the tag of the orders that the caller has; None: it wants none
     occurrences: Annotated[list[Occurrence], msgspec.Meta(max_length=OCCURRENCES_SENT)] = []
     storage: str = ""  # the name of the trouble for which the caller cannot write its database
+    runs: Annotated[list[RunReport], msgspec.Meta(max_length=RUNS_SENT)] = []
+
+
+class RunAdvice(msgspec.Struct, frozen=True):
+    """Says how often the caller should report its runs; see `runs.py`."""
+
+    is_watched: bool = False  # It should call for each start and stop, and every minute of a young run.
+    spread: int = 0  # Otherwise it should call for a new release within this many seconds.
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
@@ -85,6 +95,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     erasures: ErasureOffer | None = None  # if the request has another tag
     occurrences: int = 0  # that the next request may bring
     repeat_pause: int = 0  # Mere repeats should wait this many seconds; see `repeats.py`.
+    runs: RunAdvice | None = None  # A node before version 0.16.0 ignores runs, and omits this field.
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

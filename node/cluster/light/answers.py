@@ -3,7 +3,7 @@
 import math
 import random
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import structlog
@@ -24,12 +24,14 @@ from aggregator.cluster.light.messages import (
 )
 from aggregator.cluster.light.reception import admit_light
 from aggregator.cluster.light.repeats import BUSY_SECONDS, choose_pause
+from aggregator.cluster.light.runs import RunAdviser
 from aggregator.cluster.membership import Member
 from aggregator.cluster.replica import Replica
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.check_ins import RecordCheckIns
 from aggregator.state.lookups import erasures_of
+from aggregator.state.runs import RunReport
 from node.clock import Clock
 from node.cluster.light.keeper import ParcelKeeper
 from node.cluster.light.occurrences import HandedOccurrences
@@ -42,6 +44,8 @@ log = structlog.get_logger("light")
 
 FAILING = 180.0  # seconds for which such a report holds; its node repeats it every minute
 COUNT_EVERY = 5.0  # The busy light nodes are counted at most once in this many seconds.
+
+RecordRuns = Callable[[Sequence[RunReport], str], bool]
 
 
 class FailingStorage(NamedTuple):
@@ -71,6 +75,8 @@ class CallAnswers:
         self._clock, self._find_keys = clock, find_keys
         self._is_closed = False
         self._recorders: list[RecordCheckIns] = []
+        self._record_runs: RecordRuns | None = None
+        self._run_adviser = RunAdviser()
         self._occurrences: HandedOccurrences | None = None
         self._member_listeners: list[Callable[[Member], None]] = []
         self._failing: FailingStorage | None = None
@@ -80,6 +86,10 @@ class CallAnswers:
     def on_check_ins(self, record: RecordCheckIns) -> None:
         """Call `record` with the check-ins of each request, before its answer."""
         self._recorders.append(record)
+
+    def on_runs(self, record: RecordRuns) -> None:
+        """Call `record` with each caller's reports and peer id. It returns whether the caller is a witness."""
+        self._record_runs = record
 
     def on_member(self, listener: Callable[[Member], None]) -> None:
         """Call `listener` with the membership of each caller that is accepted."""
@@ -113,7 +123,16 @@ class CallAnswers:
         if request is None:
             return self._reject(peer, Reason.BAD_MESSAGE)
         answer = await self._take(peer, request)
-        return await self._add_patterns(answer, request) if isinstance(answer, Receipt) else answer
+        if not isinstance(answer, Receipt):
+            return answer
+        return await self._add_patterns(self._take_runs(answer, peer, request), request)
+
+    def _take_runs(self, receipt: Receipt, peer: str, request: Deliver) -> Receipt:
+        if not request.runs or not self._record_runs:
+            return receipt
+        is_witness = self._record_runs(request.runs, peer)
+        advice = self._run_adviser.advise(request.runs, peer, self._clock.elapsed(), is_witness)
+        return replace(receipt, runs=advice)
 
     async def _add_patterns(self, receipt: Receipt, request: Deliver) -> Receipt:
         await self.patterns.wait_learned(len(request.samples))

@@ -16,6 +16,7 @@ import trio
 
 from aggregator.cluster.invitation import NetworkKey
 from aggregator.cluster.light.contacts import peer_in
+from aggregator.cluster.light.runs import RunOutbox
 from aggregator.cluster.light.schedule import CallResult
 from aggregator.cluster.light.trouble import NO_ADDRESS, CallTrouble, explain_silence
 from aggregator.cluster.messages import BadAnswer
@@ -99,6 +100,7 @@ class CallRound:
         self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
         self._erasures: ReceivedErasures | None = None
         self._occurrences: OccurrenceStore | None = None
+        self._runs: RunOutbox | None = None
         self._stagger = Stagger()
         self._keys = state.contacts.order_keys(credentials.file.network_keys, context.clock.now())
         self._routes: list[Route] = []
@@ -111,9 +113,11 @@ class CallRound:
         occurrences: OccurrenceStore | None = None,
         *,
         is_hurried: bool = False,
+        runs: RunOutbox | None = None,
     ) -> None:
         """A hurried round does not wait for the attempts that lost the race."""
         self._erasures, self._occurrences, self._is_hurried = erasures, occurrences, is_hurried
+        self._runs = runs
         self._routes = [
             Route(address, key, peer_in(address)) for key in self._keys for address in addresses
         ]
@@ -187,7 +191,9 @@ class CallRound:
         await self._stagger.take_turn()
         if self._is_won:
             return
-        self.result = route.result = await conversation.deliver(self._check_ins, self._erasures)
+        self.result = route.result = await conversation.deliver(
+            self._check_ins, self._erasures, self._runs
+        )
         self.trouble, self.repeat_pause = conversation.trouble, conversation.repeat_pause
         if self._occurrences and self.result is CallResult.DONE:
             self.has_handed_over = await conversation.hand_over(self._occurrences)

@@ -27,6 +27,7 @@ from aggregator.cluster.light.messages import (
     read_answer,
 )
 from aggregator.cluster.light.proof import LightProof, mark_light
+from aggregator.cluster.light.runs import RunOutbox
 from aggregator.cluster.light.schedule import SPACING, CallResult
 from aggregator.cluster.light.trouble import BUSY, CLOCK_BEHIND, CallTrouble, explain_rejection
 from aggregator.cluster.messages import BadAnswer
@@ -79,6 +80,7 @@ class Conversation:
         self._state, self._deliveries = state, state.deliveries
         self._peer, self._ask = peer, ask
         self._erasures: ReceivedErasures | None = None
+        self._runs: RunOutbox | None = None  # The next request carries its reports.
         self._allowed = 0  # occurrences, by the last receipt
 
     async def identify(self) -> None:
@@ -89,12 +91,16 @@ class Conversation:
                 raise BadAnswer("the node there is not a full member of this fleet")
 
     async def deliver(
-        self, check_ins: WaitingCheckIns | None = None, erasures: ReceivedErasures | None = None
+        self,
+        check_ins: WaitingCheckIns | None = None,
+        erasures: ReceivedErasures | None = None,
+        runs: RunOutbox | None = None,
     ) -> CallResult:
         """Offer each due page once. A long backlog takes several calls, so that new errors need not wait for it."""
         self._erasures = erasures
         await self.identify()
         await self._join()
+        self._runs = runs
         if check_ins is not None:
             await self._deliver_check_ins(check_ins)
         deliveries, end = self._deliveries, trio.current_time() + SPACING
@@ -224,7 +230,12 @@ class Conversation:
         )
         if error := self._store.trouble:
             request = replace(request, storage=error.trouble.name)
+        runs, self._runs = self._runs, None
+        if runs:
+            request = replace(request, runs=runs.reports)
         receipt = await self._request(request, Receipt)
+        if runs and request.runs:
+            runs.on_receipt(self._peer, request.runs, receipt.runs, trio.current_time())
         self._allowed, self.repeat_pause = receipt.occurrences, receipt.repeat_pause
         self._credentials.on_receipt(receipt)
         if file.member.signature and file.member != self._credentials.file.member:

@@ -1,4 +1,4 @@
-"""Hands the pages, samples and check-ins of a light node to the full nodes. Between calls it holds no link."""
+"""Hands the pages, samples, check-ins and runs of a light node to the full nodes. Between calls it holds no link."""
 
 import math
 import random
@@ -11,6 +11,7 @@ import structlog
 import trio
 
 from aggregator.cluster.light.repeats import RepeatFilter
+from aggregator.cluster.light.runs import RunOutbox
 from aggregator.cluster.light.schedule import FIRST_RETRY, CallResult, CallSchedule
 from aggregator.cluster.light.trouble import (
     NO_JOBS,
@@ -20,6 +21,8 @@ from aggregator.cluster.light.trouble import (
     explain_silence,
 )
 from aggregator.counts.page import PageKey, horizon_at, keep_seconds
+from aggregator.releases.local_runs import update_reports
+from aggregator.state.runs import Program, RunReport
 from node.cluster.fleet_file import FleetFile
 from node.cluster.light.call_round import CallRound, OpenCall
 from node.cluster.light.credentials import Credentials
@@ -41,6 +44,7 @@ log = structlog.get_logger("light")
 
 CHECK = 12.0  # seconds; an attempt to connect gives up sooner, and says why
 LAST_TRY = 3.0  # seconds that a stop spends on a call that is only desirable
+LAST_RUNS = 1.0  # A stop spends this many seconds on saying that a release has ended.
 
 
 class SenderStatus(NamedTuple):
@@ -88,6 +92,8 @@ class LightSender:
         self._chance = random.Random(f"{identity.peer} {now}").random  # noqa: S311  # only jitter
         self._schedule = CallSchedule(file.length, trio.current_time(), self._chance)
         self._repeats = RepeatFilter()
+        self._runs = RunOutbox(random.Random(identity.peer).random())  # noqa: S311
+        self._run_reports: list[RunReport] = []
         self._sleep = trio.CancelScope()
         self._calling = trio.Lock()
         counts.on_pages(self._on_pages)
@@ -108,6 +114,13 @@ class LightSender:
     def hand_over(self, occurrences: OccurrenceStore) -> None:
         """They go with the calls that counts need, and cause a call only at a stop."""
         self._occurrences = occurrences
+
+    def on_programs(self, programs: Sequence[Program]) -> None:
+        """Call this every few seconds with the programs of this machine, and once more before `finish`."""
+        self._run_reports = update_reports(self._run_reports, programs)
+        self._runs.update(self._run_reports, trio.current_time())
+        if self._runs.is_due(trio.current_time()) and not self._calling.locked():
+            self._on_new_errors({})
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Call whenever it is due, until cancelled."""
@@ -153,6 +166,9 @@ class LightSender:
                     or self._context.store.trouble
                 ):
                     with trio.move_on_after(LAST_TRY):
+                        await self._call()
+                elif self._runs.has_news and not self._trouble:
+                    with trio.move_on_after(LAST_RUNS):
                         await self._call()
         with trio.CancelScope(shield=True):
             self._log_undelivered(await self._count_owed())
@@ -251,10 +267,11 @@ class LightSender:
             try:
                 addresses = self._contacts.order(self._deliveries.find_holders(), now, self._chance)
                 await attempts.run(
-                    self.check_ins.order(addresses, self._contacts),
+                    self.check_ins.order(self._runs.order(addresses, self._contacts), self._contacts),
                     self._erasures,
                     self._occurrences,
                     is_hurried=self._is_stopping,
+                    runs=self._runs,
                 )
             finally:
                 self._owes_occurrences |= owed and not attempts.has_handed_over
@@ -275,9 +292,10 @@ class LightSender:
     def _plan_next_call(self, result: CallResult, repeat_pause: int) -> None:
         now, deliveries = trio.current_time(), self._deliveries
         if result.has_failed:
-            self._schedule.on_failure(
-                result, now, errors_wait=deliveries.has_unsent_errors() or bool(self.check_ins)
+            is_pressing = (
+                deliveries.has_unsent_errors() or bool(self.check_ins) or self._runs.is_due(now)
             )
+            self._schedule.on_failure(result, now, errors_wait=is_pressing)
         else:
             self._schedule.set_repeat_pause(repeat_pause)
             self._schedule.on_success(result, now, needs_repeat=deliveries.needs_repeat())

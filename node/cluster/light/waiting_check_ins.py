@@ -8,6 +8,8 @@ import trio
 
 from aggregator.cluster.light.contacts import Contacts
 from aggregator.cluster.light.messages import CHECK_INS_SENT
+from aggregator.cluster.light.old_nodes import OLD_NODES as OLD_NODES
+from aggregator.cluster.light.old_nodes import OldNodes
 from aggregator.schedules.plans import MOST_JOBS, combine
 from aggregator.state.check_ins import CheckIn
 from node.store import Store, StoreError
@@ -15,8 +17,6 @@ from node.store.delivery import CHECK_INS_NAME, read_check_ins
 from node.store.store import put_value
 
 log = structlog.get_logger("light")
-
-OLD_NODES = 1_024  # that are remembered
 
 
 class WaitingCheckIns:
@@ -26,8 +26,8 @@ class WaitingCheckIns:
         self._jobs = {each.job: each for each in store.read_nowait(read_check_ins)}
         self._stored = list(self._jobs.values())
         self._storing = trio.Lock()
-        self._old_nodes: list[str] = []  # peers that have ignored check-ins, the latest last
-        self.are_ignored = False  # the last call met such a node again, so no other one answers
+        self._old_nodes = OldNodes()
+        self.are_ignored = False  # the last call met an old node again, so no other one answers
 
     def __len__(self) -> int:
         return len(self._jobs)
@@ -55,20 +55,19 @@ class WaitingCheckIns:
         return list(islice(self._jobs.values(), CHECK_INS_SENT))
 
     def order(self, addresses: Sequence[str], contacts: Contacts) -> list[str]:
-        """Nodes that have ignored check-ins come last. They take turns, because any of them may be upgraded."""
-        ranks = {peer: rank for rank, peer in enumerate(self._old_nodes, 1) if self._jobs}
-        return sorted(addresses, key=lambda address: ranks.get(contacts.addresses[address].peer, 0))
+        """Nodes that have ignored check-ins come last."""
+        return self._old_nodes.put_last(addresses, contacts) if self._jobs else list(addresses)
 
     def on_confirmed(self, peer: str, sent: Sequence[CheckIn]) -> None:
         self.are_ignored = False
-        self._old_nodes = [each for each in self._old_nodes if each != peer]
+        self._old_nodes.discard(peer)
         for each in sent:
             if self._jobs.get(each.job) == each:  # the job may have run again during the call
                 del self._jobs[each.job]
 
     def on_ignored(self, peer: str) -> None:
         self.are_ignored = peer in self._old_nodes
-        self._old_nodes = [*(each for each in self._old_nodes if each != peer), peer][-OLD_NODES:]
+        self._old_nodes.add(peer)
 
     async def store(self) -> None:
         """Remove the confirmed ones from the disk."""

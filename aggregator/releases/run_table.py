@@ -12,13 +12,16 @@ from aggregator.releases.witnesses import describe_run, with_report, with_run
 from aggregator.state.runs import (
     LEASE,
     WITNESS_CHARS,
+    YOUNG_LEASE,
     RunReport,
     ServiceRuns,
+    StartedRelease,
     WitnessedRun,
     join_releases,
 )
 
 MOST_SERVICES = 1_000  # A service counts once for each of its environments.
+RACE_SECONDS = 10  # Changes within this time count as concurrent.
 
 _Key = tuple[str, str]  # service and environment
 
@@ -36,7 +39,8 @@ class RunTable:
         self._assign(subject, _key_of(runs))
         self._stored[subject] = runs
         if own := self._changed.get(subject):
-            self._changed[subject] = join_releases(runs, own.releases)
+            missing = [each for each in own.releases if not _is_redundant(each, runs.find(each.name))]
+            self._changed[subject] = join_releases(runs, missing)
 
     def list_unwritten(self) -> dict[str, ServiceRuns]:
         return {name: runs for name, runs in self._changed.items() if runs != self._stored.get(name)}
@@ -55,7 +59,12 @@ class RunTable:
                 self.refused += 1
                 continue
             old = self._read(subject) or ServiceRuns(*_key_of(report))
-            new = with_report(self._hand_over(old, report, reports, machine), report, machine, now)
+            new = (
+                self._hand_over(old, report, machine)
+                if _was_just_replaced(report, reports, now)
+                else old
+            )
+            new = with_report(new, report, machine, now)
             if new != old:
                 self._changed[subject] = new
             if release := new.find(report.release):
@@ -63,22 +72,17 @@ class RunTable:
                 self._note_standby(report, describe_run(report, machine, now), release.run)
         return is_witness
 
-    def _hand_over(
-        self, runs: ServiceRuns, report: RunReport, reports: Iterable[RunReport], machine: str
-    ) -> ServiceRuns:
+    def _hand_over(self, runs: ServiceRuns, report: RunReport, machine: str) -> ServiceRuns:
         """If a deploy reaches the witness first, the old release must not seem ended until another machine calls.
 
         The standby may have stopped since its report. So it does not take over from a witness whose program died.
         """
         release, standby = runs.find(report.release), self._standbys.get(report.names)
-        if report.is_running or not release or not standby:
+        if not release or not release.run.lease or release.run.witness != machine:
             return runs
-        if release.run.witness != machine or standby.witness == machine or not release.run.lease:
+        if not standby or standby.witness == machine:
             return runs
-        is_replaced = any(
-            _key_of(each) == _key_of(report) and each.first_start > report.since for each in reports
-        )
-        return with_run(runs, release, self._standbys.pop(report.names)) if is_replaced else runs
+        return with_run(runs, release, self._standbys.pop(report.names))
 
     def _note_standby(self, report: RunReport, run: WitnessedRun, witnessed: WitnessedRun) -> None:
         standby = self._standbys.get(report.names)
@@ -111,6 +115,20 @@ class RunTable:
             self._stored.pop(subject, None)
             self._changed.pop(subject, None)
         self._subjects[key] = subject
+
+
+def _was_just_replaced(report: RunReport, reports: Iterable[RunReport], now: int) -> bool:
+    if report.is_running or report.last_seen < now - YOUNG_LEASE:
+        return False
+    return any(_key_of(each) == _key_of(report) and each.first_start > report.since for each in reports)
+
+
+def _is_redundant(own: StartedRelease, stored: StartedRelease | None) -> bool:
+    """During a deploy, several full nodes choose a witness at once. Any of these witnesses will do."""
+    if stored is None or own.first_start < stored.first_start - RACE_SECONDS:
+        return False
+    is_rival = own.run.witness != stored.run.witness and bool(own.run.lease and stored.run.lease)
+    return is_rival and own.run.last_seen <= stored.run.last_seen + RACE_SECONDS
 
 
 def _key_of(named: ServiceRuns | RunReport) -> _Key:

@@ -24,7 +24,8 @@ from aggregator.client.capture import (
     hash_places,
     read_message,
 )
-from aggregator.client.deployment.announcement import announce_deployment
+from aggregator.client.deployment.announcement import announce_deployment, may_announce
+from aggregator.client.deployment.run_file import RunLock
 from aggregator.client.hooks import Hooks
 from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.ignored import is_listed
@@ -63,6 +64,7 @@ class Client:
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
         self._deployment = ""
+        self._run_lock = RunLock()
         self.log = Logs(settings.log_lines)
         self._worker = Worker(lambda: self.settings)
         self.hooks = Hooks(self)
@@ -94,6 +96,8 @@ class Client:
         self.log.length = settings.log_lines
         name_own_code(settings.own_code)
         self.hooks.set(settings.hooks)
+        if may_announce():
+            self._run_lock.announce(settings)
         announce_deployment(settings)
 
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
@@ -272,6 +276,7 @@ class Client:
     def remove(self) -> None:
         """Remove the hooks, and hand over what is held."""
         self.hooks.set(frozenset())
+        self._run_lock.release()
         self._at_exit()
         self._removed = True
         atexit.unregister(self._end_program)

@@ -127,7 +127,9 @@ class _Command:
             )
             variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
         try:
-            self.status = _run(arguments, relay, variables, self._unit, self._terminations)
+            self.status = _run(
+                arguments, relay, variables, self._unit, self._terminations, self._on_start
+            )
         except OSError as error:
             if error.filename is None:  # no descriptor, process or memory left
                 raise
@@ -143,6 +145,9 @@ class _Command:
         self._seconds = time.monotonic() - started
         if as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
             self._terminations.append(time.time())
+
+    def _on_start(self, pid: int) -> None:
+        self._listener.announce_command(self._service, pid)
 
     def report(self, severity: str | None) -> None:
         """Report how the command has ended, if it has failed."""
@@ -260,6 +265,7 @@ def _run(
     variables: dict[str, str],
     unit: MainProcess | None,
     terminations: list[float],
+    on_start: Callable[[int], None],
 ) -> int:
     running: list[subprocess.Popen[bytes]] = []
     early: list[int] = []
@@ -290,6 +296,7 @@ def _run(
     for number in early:
         process.send_signal(number)
     with unit.represent(process) if unit else _avoid_double_signals(process, note):
+        on_start(process.pid)
         try:
             relay.run(process)
         except Exception as error:  # the command runs on

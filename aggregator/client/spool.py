@@ -29,6 +29,7 @@ DIRECTORY_FILES = 4_096  # of all processes of a user
 DIRECTORY_BYTES = 512 * 1024 * 1024
 FREE_BYTES, FREE_SHARE = 256 * 1024 * 1024, 0.02  # of a disk; the smaller one stays free
 NODE_MAY_READ = 0o640
+RUN_SUFFIX = ".run"  # Such a file holds no records (see `deployment.run_file`).
 FLAGS = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 NO_LOCKS = (errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP)  # The file system does not support `flock`.
 
@@ -50,7 +51,7 @@ class Spool:
         try:
             lock_file(self._fd, fcntl.LOCK_EX)
             self._identity = os.fstat(self._fd)
-            _let_node_read(self._fd, directory)
+            let_node_read(self._fd, directory)
             self._write(hello, FILE_BYTES)
             os.rename(hidden, self.path)
         except OSError:
@@ -168,7 +169,7 @@ def _publish_file(directory: str, name: str, data: bytes) -> None:
     fd = os.open(hidden, FLAGS, 0o600)
     try:
         with open(fd, "wb") as file:
-            _let_node_read(fd, directory)
+            let_node_read(fd, directory)
             file.write(data)
         os.rename(hidden, os.path.join(directory, name))
     except OSError:
@@ -176,7 +177,7 @@ def _publish_file(directory: str, name: str, data: bytes) -> None:
         raise
 
 
-def _let_node_read(fd: int, directory: str) -> None:
+def let_node_read(fd: int, directory: str) -> None:
     """In the directory that all users share, the file has the group of the node's user, and only the node lists it."""
     shared = os.stat(directory)
     if (
@@ -191,7 +192,10 @@ def _check_room(directory: str) -> None:
     """Only the user's own files count, because anybody can fill the shared directory, also with hard links."""
     try:
         with os.scandir(directory) as entries:
-            files = [entry.stat(follow_symlinks=False) for entry in islice(entries, 3 * DIRECTORY_FILES)]
+            listed = islice(entries, 3 * DIRECTORY_FILES)
+            files = [
+                each.stat(follow_symlinks=False) for each in listed if not each.name.endswith(RUN_SUFFIX)
+            ]
     except OSError:  # only root and the node may list the shared directory
         _check_disk(directory)
         return

@@ -55,7 +55,7 @@ class IngestService:
         self.losses = self.batcher.losses.found
         self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
-        self.run_files = RunFiles()
+        self.run_files = RunFiles(places.spools, clock, service)
         self.failed_runs = FailedRuns(self.batcher)
         self._config = config
         self._places = places

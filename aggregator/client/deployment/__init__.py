@@ -1,5 +1,8 @@
-"""`install()` tells `exec` its service, release and environment, because a killed program cannot report them itself.
+"""A program tells others which service and release it is.
 
+It tells the node that it runs through `run_file`. `running_command` does so for the command of `exec`.
+
+`install()` tells `exec` its service, release and environment, because a killed program cannot report them itself.
 `announcement` is the library's side, and `listener` is the side of `exec`.
 
 The message is a datagram to an abstract Unix socket. An inherited descriptor would fail, because daemons close and

@@ -21,6 +21,8 @@ EXEC_VARIABLE = (
 NAMES: tuple[str, ...] = ("service", "release", "environment")
 MAX_ANCESTORS = 16
 
+_is_suppressed = False
+
 
 def name_socket(token: str) -> str:
     """Every account can see this address, so it contains only the first half of the token."""
@@ -43,13 +45,22 @@ def announce_deployment(settings: Settings) -> None:
 
 
 def suppress_announcements() -> None:
-    """Our own commands call this before `install()`, so that an outer `exec` does not take them for its program."""
+    """Our own commands call this before `install()`, so that no node or outer `exec` takes them for the program."""
+    global _is_suppressed
+    _is_suppressed = True
     os.environ.pop(EXEC_VARIABLE, None)
 
 
+def may_announce() -> bool:
+    return not _is_suppressed
+
+
+def as_text(given: object) -> str:
+    return given.decode(errors="replace") if isinstance(given, (bytes, bytearray)) else str(given)
+
+
 def _as_field(given: object) -> str:
-    text = given.decode(errors="replace") if isinstance(given, (bytes, bytearray)) else str(given)
-    return text.replace("\0", "")[: limits.NAME_CHARS]
+    return as_text(given).replace("\0", "")[: limits.NAME_CHARS]
 
 
 def _list_lineage() -> list[str]:

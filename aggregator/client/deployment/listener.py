@@ -3,12 +3,18 @@
 The kernel may queue only ten datagrams, so the relay calls `receive` whenever the socket is readable.
 """
 
+from __future__ import annotations
+
 import _socket
 import contextlib
 import fcntl
 import os
 
 from aggregator.client.deployment.announcement import NAMES, name_socket
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from aggregator.client.deployment.running_command import RunningCommand
 
 MESSAGE_BYTES = 8_192
 MAX_MESSAGES = 1_024  # One call reads at most this many messages.
@@ -22,6 +28,7 @@ class DeploymentListener:
         self.token = os.urandom(16).hex()
         self._names: dict[str, str] = {}
         self._pid = ""  # This process has announced the names.
+        self._command: RunningCommand | None = None
         self.socket: _socket.socket | None = None
         with contextlib.suppress(OSError):  # A sandbox may forbid the socket.
             self._listen()
@@ -32,6 +39,15 @@ class DeploymentListener:
             self.socket = _socket.socket(fileno=fcntl.fcntl(first, fcntl.F_DUPFD_CLOEXEC, 3))
         self.socket.setblocking(False)
         self.socket.bind(name_socket(self.token))
+
+    def announce_command(self, service: str | None, pid: int) -> None:
+        """Tell the node that the command runs, until `close`. Raises nothing."""
+        if not os.environ.get("AGGREGATOR_RELEASE"):
+            return
+        with contextlib.suppress(Exception):  # A deployment may have deleted our files.
+            from aggregator.client.deployment.running_command import RunningCommand
+
+            self._command = RunningCommand(service, pid)
 
     def read_names(self) -> dict[str, str]:
         """Return the service, release and environment, or an empty dictionary if no process has announced them."""
@@ -45,6 +61,8 @@ class DeploymentListener:
         self.receive()
         if self.socket:
             self.socket.close()
+        if self._command:
+            self._command.release()
 
     def receive(self) -> None:
         if self.socket is None:
@@ -61,3 +79,5 @@ class DeploymentListener:
         pid, *ancestors = fields[0].split(" ")
         if self._pid not in ancestors:
             self._pid, self._names = pid, dict(zip(NAMES, fields[1:], strict=False))
+            if self._command:
+                self._command.on_install(pid, self._names)

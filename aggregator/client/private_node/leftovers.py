@@ -11,7 +11,7 @@ from aggregator.client.private_node.directory import SOCKET, SPOOL
 from aggregator.client.private_node.waiting import read_messages, spool_connections
 from aggregator.client.relay import print_line
 from aggregator.client.settings import Settings, spool_directory
-from aggregator.client.spool import create_probe, is_taken, lock_file, replace_file
+from aggregator.client.spool import RUN_SUFFIX, create_probe, is_taken, lock_file, replace_file
 
 ERROR, CHECK_IN = "error", "check-in"
 CHECK_SECONDS = 2.0  # Without a new client, `take_reports` is due at this interval.
@@ -44,7 +44,7 @@ class Leftovers:
                 self._probe = create_probe(spool)
 
     def has_reports(self) -> bool:
-        return bool(os.listdir(self._private_spool))
+        return bool(list_reports(self._private_spool))
 
     def finish(self) -> None:
         """Move everything, and print one line if anything is undelivered."""
@@ -59,7 +59,7 @@ class Leftovers:
 
     def _move_files(self, *, is_final: bool) -> None:
         # In this order, the earlier `.taken` file of a session comes before its `.spool` file.
-        for name in sorted(os.listdir(self._private_spool), reverse=True):
+        for name in sorted(list_reports(self._private_spool), reverse=True):
             if not name.startswith("."):
                 with contextlib.suppress(FileNotFoundError):
                     self._move_file(name, is_final)
@@ -89,6 +89,11 @@ class Leftovers:
             self.reason = self.reason or f"cannot write to {spool} ({error.strerror})"
             return False
         return True
+
+
+def list_reports(spool: str) -> list[str]:
+    """An announcement is no report, so it neither delays the end of the job nor moves to the ordinary spool."""
+    return [name for name in os.listdir(spool) if not name.endswith(RUN_SUFFIX)]
 
 
 def _count_reports(data: bytes) -> Counter[str]:

@@ -24,7 +24,7 @@ from aggregator.client.exit_status import list_temporary_directories
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL, is_private_socket
 from aggregator.client.private_node.extra import has_light_extra
 from aggregator.client.private_node.invitation import CannotStart, load_invitation, take_variable
-from aggregator.client.private_node.leftovers import Leftovers
+from aggregator.client.private_node.leftovers import Leftovers, list_reports
 from aggregator.client.relay import ERRORS, print_line
 from aggregator.client.settings import NO, Settings, read_word, socket_paths, spool_directory
 
@@ -101,7 +101,7 @@ class PrivateNode:
         """The node creates its mark before it accepts a connection or reads the spool, so the mark is checked last."""
         return bool(
             select.select([self._listener], [], [], 0)[0]
-            or os.listdir(os.path.join(self._directory, SPOOL))
+            or list_reports(os.path.join(self._directory, SPOOL))
             or os.path.exists(os.path.join(self._directory, IN_USE))
         )
 

@@ -1,0 +1,163 @@
+"""A program announces that it runs by holding a shared lock on a small file in the spool.
+
+The kernel releases the lock with the last process, however that process ends. So the program needs no thread, and the
+node may start or restart at any time. The processes of an account share a file if they have the same names.
+
+The file is `UID-HASH.run`. It contains the boot id, service, environment and release, each followed by NUL. A process
+that finds the file unlocked sets its modification time, which is the start of the run.
+"""
+
+import contextlib
+import fcntl
+import os
+import struct
+import time
+from binascii import crc32
+from itertools import islice
+
+from aggregator import limits
+from aggregator.client.deployment.announcement import as_text
+from aggregator.client.deployment.mapping import CAN_MAP, map_file, unmap_file
+from aggregator.client.settings import BLANKS, Settings, spool_directory
+from aggregator.client.spool import RUN_SUFFIX, let_node_read, lock_file
+from aggregator.redact import redact_text
+
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+KEPT_FILES = (
+    128  # Beyond this number, an account removes its oldest files, because older nodes never do.
+)
+READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
+_WRITE_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
+_FLOCK = struct.Struct("hhqqi4x")  # The first field of `struct flock` is the kind of lock.
+_SEPARATORS = str.maketrans("-_+@/", ".....")
+
+
+class RunLock:
+    """Holds at most one announcement. Its methods raise nothing."""
+
+    def __init__(self) -> None:
+        self._mappings: dict[str, int] = {}  # It maps the path of the file to the address.
+
+    def announce(self, settings: Settings) -> None:
+        """Replace the announcement. If the names are the same, the run continues."""
+        path = ""
+        with contextlib.suppress(Exception):  # A setting may be any object.
+            if CAN_MAP and settings.on_absent != "drop":
+                content = _describe_program(settings)
+                name = f"{os.geteuid()}-{crc32(content):08x}{RUN_SUFFIX}"
+                path = os.path.abspath(os.path.join(spool_directory(settings), name))
+                if path not in self._mappings:
+                    self._mappings[path] = _hold_file(path, content)
+                    _remove_oldest_files(os.path.dirname(path))
+        for former in self._mappings.keys() - {path}:
+            self._release_file(former)
+            remove_unless_locked(former)  # The program has only corrected its names, and has not ended.
+
+    def release(self) -> None:
+        for path in list(self._mappings):
+            self._release_file(path)
+
+    def _release_file(self, path: str) -> None:
+        if address := self._mappings.pop(path, 0):  # Another thread may have been faster.
+            unmap_file(address)
+
+
+def read_boot() -> str:
+    """Return an empty string if a sandbox hides the boot id, as systemd's `ProcSubset=pid` does."""
+    with contextlib.suppress(OSError), open(BOOT_ID, "rb") as file:
+        return file.read().decode().strip()
+    return ""
+
+
+def is_locked(fd: int) -> bool:
+    """This takes no lock, so it never hinders a program that is starting."""
+    found = fcntl.fcntl(fd, fcntl.F_OFD_GETLK, _FLOCK.pack(fcntl.F_WRLCK, 0, 0, 0, 0))
+    return _FLOCK.unpack(found)[0] != fcntl.F_UNLCK
+
+
+def remove_unless_locked(path: str) -> None:
+    """A program may lock the file at any moment, so the file is renamed before the deciding check.
+
+    If the program locks it before the rename, the file stays valid under its new name. Otherwise the program notices
+    that the name has gone, and creates another file.
+    """
+    with contextlib.suppress(OSError):
+        fd = os.open(path, READ_FLAGS)
+        try:
+            if is_locked(fd):
+                return
+            renamed = f"{path.rpartition('-')[0]}-{os.urandom(4).hex()}{RUN_SUFFIX}"
+            os.rename(path, renamed)
+            if os.path.samestat(os.fstat(fd), os.lstat(renamed)) and not is_locked(fd):
+                os.unlink(renamed)
+        finally:
+            os.close(fd)
+
+
+def _describe_program(settings: Settings) -> bytes:
+    release = as_text(settings.release).strip(BLANKS)
+    names = (str(settings.service), settings.environment, release)
+    fields = [_redact_name(name[: limits.NAME_CHARS].replace("\0", "")) for name in names]
+    return "\0".join([read_boot(), *fields, ""]).encode(errors="replace")
+
+
+def _redact_name(name: str) -> str:
+    """The first redaction takes 3 ms, so short words and commits skip it. The node redacts every name again."""
+    for word in name.translate(_SEPARATORS).split("."):
+        is_short = len(word) <= 15 and word.isalnum()
+        is_commit = len(word) == 40 and not word.strip("0123456789abcdef")
+        if word and not is_short and not is_commit:
+            return redact_text(name)
+    return name
+
+
+def _hold_file(path: str, content: bytes) -> int:
+    """Lock the file, and return the address of its mapping. Raises `OSError`."""
+    _create_directory(os.path.dirname(path))
+    try:
+        return _lock_and_map(path, content)
+    except FileNotFoundError:  # See `remove_unless_locked`.
+        return _lock_and_map(path, content)
+
+
+def _lock_and_map(path: str, content: bytes) -> int:
+    fd = os.open(path, _WRITE_FLAGS, 0o600)
+    try:
+        status = os.fstat(fd)
+        if status.st_uid != os.geteuid() or status.st_nlink > 1:
+            raise PermissionError("another account has taken the name of the file")
+        if not is_locked(fd):
+            let_node_read(fd, os.path.dirname(path))
+            os.pwrite(fd, content, 0)
+            now = time.time()  # The clock of a file server may differ from this machine's.
+            os.utime(fd, (now, now))
+        fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _FLOCK.pack(fcntl.F_RDLCK, 0, 0, 0, 0))
+        lock_file(fd, fcntl.LOCK_SH)  # systemd-tmpfiles spares an old file only for this kind of lock.
+        if not os.path.samestat(status, os.lstat(path)):
+            raise FileNotFoundError("another file has replaced it")
+        return map_file(fd)
+    finally:
+        os.close(fd)
+
+
+def _create_directory(directory: str) -> None:
+    """The parent of the spool may become the state directory of a node, so it must be private too."""
+    if os.path.isdir(directory):
+        return
+    parent = os.path.dirname(directory)
+    _create_directory(parent)
+    if os.geteuid() == 0 and os.stat(parent).st_uid != 0:  # `sudo -E` keeps the HOME of its caller.
+        raise PermissionError("the owner's node could not use a directory that belongs to root")
+    os.makedirs(directory, mode=0o700, exist_ok=True)
+
+
+def _remove_oldest_files(directory: str) -> None:
+    """Each start adds at most one file, so removing a few is enough. Raises `OSError`."""
+    prefix = f"{os.geteuid()}-"
+    with os.scandir(directory) as entries:
+        listed = list(islice(entries, 2 * KEPT_FILES))
+    own = [each for each in listed if each.name.startswith(prefix) and each.name.endswith(RUN_SUFFIX)]
+    if len(own) > KEPT_FILES:
+        own.sort(key=lambda each: each.stat(follow_symlinks=False).st_mtime)
+        for entry in own[:-KEPT_FILES][-8:]:  # The very oldest files may all belong to running programs.
+            remove_unless_locked(entry.path)

@@ -11,7 +11,7 @@ from node.api.errors.index import OwnErrors, UnknownNameError
 from node.api.errors.queries import NEARBY, ErrorList
 from node.api.errors.search import Matches, Selection
 from node.api.fleet.faults import OwnMachine
-from node.api.fleet.own_status import read_own_status
+from node.api.fleet.own_status import list_running_programs, read_own_status
 from node.api.light_state import CUT_OFF as CUT_OFF
 from node.api.light_state import LightState, find_troubles
 from node.api.metrics import Add, CommonMetrics
@@ -39,6 +39,7 @@ class LightAnswers(ErrorList, LightState):
         troubles = [f"{cause}. To fix it: {remedy}" for cause, remedy in find_troubles(self._services)]
         return replace(
             own,
+            programs=await list_running_programs(self._services),
             warnings=own.warnings + troubles,
             listed=Listed(self._known.ledger.count_groups(), 0),
             deliveries=read_deliveries(self._services),

@@ -23,9 +23,8 @@ from aggregator.client.spool import RUN_SUFFIX, let_node_read, lock_file
 from aggregator.redact import redact_text
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
-KEPT_FILES = (
-    128  # Beyond this number, an account removes its oldest files, because older nodes never do.
-)
+KEPT_FILES = 128  # An account with more files removes old ones, because older nodes never do.
+_DAY = 86_400
 READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 _WRITE_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
 _FLOCK = struct.Struct("hhqqi4x")  # The first field of `struct flock` is the kind of lock.
@@ -48,7 +47,7 @@ class RunLock:
                 path = os.path.abspath(os.path.join(spool_directory(settings), name))
                 if path not in self._mappings:
                     self._mappings[path] = _hold_file(path, content)
-                    _remove_oldest_files(os.path.dirname(path))
+                    _remove_old_files(os.path.dirname(path))
         for former in self._mappings.keys() - {path}:
             self._release_file(former)
             remove_unless_locked(former)  # The program has only corrected its names, and has not ended.
@@ -151,13 +150,14 @@ def _create_directory(directory: str) -> None:
     os.makedirs(directory, mode=0o700, exist_ok=True)
 
 
-def _remove_oldest_files(directory: str) -> None:
+def _remove_old_files(directory: str) -> None:
     """Each start adds at most one file, so removing a few is enough. Raises `OSError`."""
     prefix = f"{os.geteuid()}-"
     with os.scandir(directory) as entries:
         listed = list(islice(entries, 2 * KEPT_FILES))
     own = [each for each in listed if each.name.startswith(prefix) and each.name.endswith(RUN_SUFFIX)]
     if len(own) > KEPT_FILES:
-        own.sort(key=lambda each: each.stat(follow_symlinks=False).st_mtime)
-        for entry in own[:-KEPT_FILES][-8:]:  # The very oldest files may all belong to running programs.
-            remove_unless_locked(entry.path)
+        cutoff = time.time() - _DAY
+        old = (each.path for each in own if each.stat(follow_symlinks=False).st_mtime < cutoff)
+        for path in islice(old, 8):
+            remove_unless_locked(path)

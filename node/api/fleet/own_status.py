@@ -11,7 +11,14 @@ from aggregator.counts.history import DAY
 from aggregator.machines.wordings import FAULT_REMEDY
 from aggregator.state import machine_name
 from aggregator.text import plural, rfc3339
-from node.api.schemas.status import UNREADABLE_SPOOL, Filing, Finding, Status, TokenStatus
+from node.api.schemas.status import (
+    UNREADABLE_SPOOL,
+    Filing,
+    Finding,
+    RunningProgram,
+    Status,
+    TokenStatus,
+)
 from node.api.services import CommonServices
 from node.config.load import is_own_spool
 from node.identity import COPIED, remedy_for_copy
@@ -78,6 +85,15 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         auto_create_issues=False,
         issue_labels=[],
     )
+
+
+async def list_running_programs(services: CommonServices) -> list[RunningProgram]:
+    programs = await services.ingest.run_files.list_programs()
+    return [
+        RunningProgram(each.service, each.environment, each.release, rfc3339(each.since))
+        for each in sorted(programs, key=lambda each: each.since, reverse=True)
+        if each.is_running
+    ]
 
 
 def _describe_unreadable_spools(services: CommonServices) -> list[str]:

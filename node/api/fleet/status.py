@@ -27,7 +27,7 @@ from node.api.fleet.health import (
 )
 from node.api.fleet.light_machines import list_all_light, list_latest_light, sum_up_light
 from node.api.fleet.machines import MemberList
-from node.api.fleet.own_status import HOUR, read_own_status
+from node.api.fleet.own_status import HOUR, list_running_programs, read_own_status
 from node.api.fleet.own_status import find_losses as find_losses
 from node.api.fleet.settings import find_differences, find_setting_problems, list_settings
 from node.api.issues.obstacles import name_absent
@@ -63,6 +63,7 @@ class StatusQueries(Reader):
         obstacles = self._services.filers.find_obstacles()
         return replace(
             own,
+            programs=await list_running_programs(self._services),
             machines={peer: self._machine(peer) for peer in (own.node, *neighbours, *leaders.values())},
             peers=neighbours,
             settled=cluster.election.is_synced() if cluster else True,

@@ -55,6 +55,13 @@ class DeliveryStatus(msgspec.Struct, frozen=True, kw_only=True):
     repeat_pause: int = 60  # Mere repeats wait up to this many seconds. A large fleet raises it.
 
 
+class RunningProgram(msgspec.Struct, frozen=True):
+    service: str
+    environment: str
+    release: str
+    since: str  # The program has run on this machine without a gap since this time.
+
+
 class Status(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     machines: dict[str, str]  # host names by peer id, of all nodes that are named here
@@ -90,6 +97,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     stopped: int = 0  # machines that said goodbye within a day
     light_machines: LightSummary = LightSummary()  # they are neither online, offline nor stopped
     listed: Listed | None = None  # the number of errors that people see
+    programs: list[RunningProgram] = []  # These run on this machine. The latest start comes first.
 
 
 class Delivery(msgspec.Struct, frozen=True):

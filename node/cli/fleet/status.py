@@ -28,6 +28,7 @@ from node.api.words.answers import (
 from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, GAP, fields, paint, table, wrap
 
+SHOWN_PROGRAMS = 8
 REMEDY = "To fix it: "
 SEE_DOCTOR = "For details: aggregator doctor"
 TAKE_OVER = "To take over, a machine needs a token and `aggregator enable` (or `resume`)."
@@ -52,6 +53,7 @@ def status_text(status: Status, lookback: str, verbose: bool = False) -> str:
         blocks = [light_fields(status, status.deliveries, lookback)]
     else:
         blocks = [_full_fields(status, lookback)]
+    blocks[0] += _program_fields(status)
     if verbose:
         blocks.append(_settings_fields(status))
     return "\n\n".join(["\n".join(lines), *map(wrap_fields, blocks)])
@@ -66,6 +68,17 @@ def _full_fields(status: Status, lookback: str) -> list[tuple[str, object]]:
         ("Machines", machines_text(status)),
         *([("", light_text(light))] if (light := status.light_machines).machines else []),
     ]
+
+
+def _program_fields(status: Status) -> list[tuple[str, object]]:
+    lines: list[str] = []
+    for program in status.programs[:SHOWN_PROGRAMS]:
+        where = f" in {program.environment}" if program.environment else ""
+        release = program.release or "(no release)"
+        lines.append(f"{program.service} {release}{where}, started {ago(program.since)}")
+    if hidden := status.programs[SHOWN_PROGRAMS:]:
+        lines.append(f"and {len(hidden):,} more: aggregator status --json")
+    return [("" if number else "Programs", line) for number, line in enumerate(lines)]
 
 
 def _settings_fields(status: Status) -> list[tuple[str, object]]:

@@ -3,6 +3,8 @@
 A tally does not record when each of its releases failed, and the daily history knows even less. But a node receives a
 tally soon after it changes, and can see whose count has grown. So each version of a tally gives two bounds for a
 release: a time by which it had failed, and a time at or after which it failed. The node keeps the tightest bounds.
+
+The first start of a release in an environment is also a sighting, so a release without errors can have one.
 """
 
 from collections.abc import Iterable
@@ -11,7 +13,7 @@ import msgspec
 
 from aggregator.counts.tally import OTHER, Moment, Name, Tally, Total
 
-SIGHTINGS = 5_000  # A node stores the releases that failed most recently.
+SIGHTINGS = 5_000  # A node stores the releases that it saw most recently.
 
 
 class Sighting(msgspec.Struct, array_like=True, gc=False):

@@ -1,11 +1,12 @@
 """Chooses the baseline of a release: the release that it replaces, and with which the check compares it.
 
-A deploy script can name the baseline. Otherwise the fleet must guess, because it sees errors rather than deploys. The
-previous release is a poor guess if it ran only in staging or was rolled back, because its bugs would count as known.
+A deploy script can name the baseline, and a release that has announced itself has a record of what it replaced.
+Otherwise the fleet must guess, because it sees errors rather than deploys. The previous release is a poor guess if it
+ran only in staging or was rolled back, because its bugs would count as known.
 
 The guess can be wrong. A rollback goes unnoticed if no older release has an error afterwards, and a beta is skipped
-even if production has run it. Commits are ordered by their first error. So even with a named baseline, the bugs of a
-stopped commit count as known if the running commit has never had an error, or had its first error later.
+even if production has run it. Without announcements, commits are ordered by their first error. So even with a named
+baseline, the bugs of a stopped commit count as known if the running commit had its first error later, or never.
 """
 
 from collections.abc import Sequence
@@ -14,7 +15,9 @@ from typing import NamedTuple
 from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.issues.life.release_order import Release, ReleaseOrder
-from aggregator.issues.life.versions import is_below, is_prerelease, read_version
+from aggregator.issues.life.versions import is_below, is_prerelease, normalize_version, read_version
+from aggregator.releases.deployments import Deployment, Deployments
+from aggregator.state.runs import ServiceRuns
 
 RECENT = 7 * DAY  # An older release is never taken for rolled back.
 SHORT_LIVED = DAY  # A release whose errors lasted this long is never taken for rolled back.
@@ -24,7 +27,7 @@ class Baseline(NamedTuple):
     name: str  # It is empty for the first release of a service.
     later: frozenset[
         str
-    ]  # These are the keys of the checked release and of all releases after the baseline.
+    ]  # The releases with these keys, including the checked one, make no error known.
     is_named: bool = False  # Otherwise it is the default.
 
     def makes_known(self, release: str) -> bool:
@@ -32,12 +35,46 @@ class Baseline(NamedTuple):
         return read_release(release).key not in self.later
 
 
-def choose_baseline(checked: Release, order: ReleaseOrder, against: str = "") -> Baseline:
-    """The baseline that `against` names, or the default if `against` is empty or has no place in the order."""
+def choose_baseline(
+    checked: Release, order: ReleaseOrder, against: str = "", deployments: Deployments | None = None
+) -> Baseline:
+    """The baseline that `against` names, or the default if `against` is empty or has no place in the order.
+
+    A release reaches production last, so the environment of its latest deployment decides what it has replaced.
+    """
+    own = deployments.find(checked) if deployments else []
     named = _place_named(against, checked, order) if against else None
-    name, end = named or _place_default(checked, order)
-    later = frozenset(each.key for each in (checked, *order.releases[end:]))
-    return Baseline(name, later, is_named=named is not None)
+    replaced = _place_replaced(own[-1], checked, order) if own else None
+    name, end = named or replaced or _place_default(checked, order)
+    later = {each.key for each in (checked, *order.releases[end:])}
+    if deployments and own:
+        later |= _list_unshipped(read_release(name).key, own[-1].runs, deployments.everywhere)
+    return Baseline(name, frozenset(later), is_named=named is not None)
+
+
+def _place_replaced(
+    deployment: Deployment, checked: Release, order: ReleaseOrder
+) -> tuple[str, int] | None:
+    for candidate in map(order.find, deployment.list_replaced()):
+        if candidate is None or candidate == checked:
+            continue
+        if is_prerelease(checked.name) or not is_prerelease(candidate.name):
+            return candidate.name, order.releases.index(candidate) + 1
+    return None
+
+
+def _list_unshipped(baseline: str, runs: ServiceRuns, everywhere: Sequence[Deployment]) -> set[str]:
+    """The keys of the releases that had not reached the environment of `runs` when the baseline did.
+
+    Staging may have run such a commit before a hotfix became the baseline, so its place in the order is too early.
+    """
+    keys = [read_release(each.name).key for each in runs.releases]
+    if baseline not in keys:
+        return set()
+    shipped = {*keys[: keys.index(baseline) + 1], *(key for key in keys if is_below(key, baseline))}
+    recorded_since = runs.releases[0].first_start  # Any release may have run here before this time.
+    recent = (each.started for each in everywhere if each.started.run.last_seen >= recorded_since)
+    return {read_release(each.name).key for each in recent} - shipped
 
 
 def _place_named(against: str, checked: Release, order: ReleaseOrder) -> tuple[str, int] | None:
@@ -45,7 +82,10 @@ def _place_named(against: str, checked: Release, order: ReleaseOrder) -> tuple[s
     selected = order.select(against)
     if others := [each for each in selected if each != checked]:
         return others[-1].name, order.releases.index(others[-1]) + 1
-    if selected and read_release(against).key == checked.key:
+    if selected and checked.key in (
+        read_release(against).key,
+        read_release(normalize_version(against)).key,
+    ):
         return None
     end = _place_by_version(read_release(against).key, checked, order.releases)
     return None if end is None else (against, end)

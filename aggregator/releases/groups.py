@@ -20,8 +20,10 @@ from typing import NamedTuple
 from aggregator.counts.catalog import Entry, Sources, chunks, keep
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.release_names import read_release
-from aggregator.counts.tally import OTHER
+from aggregator.counts.summary import Kind
+from aggregator.counts.tally import OTHER, Tally, Total
 from aggregator.counts.trend import HOUR
+from aggregator.counts.writer import CRITICAL
 from aggregator.issues.due.verdict import find_hold, judge
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import Knowledge, Policy, has_only_extension_errors, signatures_of
@@ -31,10 +33,12 @@ from aggregator.notify.alerts import LEAST
 from aggregator.reason import Reason
 from aggregator.releases.baseline import Baseline, choose_baseline
 from aggregator.releases.counting import Counted, ReleaseCounter, list_releases
+from aggregator.releases.deployments import Deployments
 from aggregator.releases.outages import Blame, OutageInRelease, OutageJudge
 from aggregator.releases.returns import has_inherited_return
 from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import canonical, joined, kinds
+from aggregator.state.lookups import runs_of
 from aggregator.steps import Slowly
 
 FREQUENT = 5  # With this many occurrences in the baseline, an error's absence is worth noting.
@@ -57,9 +61,12 @@ class ErrorInRelease(NamedTuple):
     with_outage: int = 0  # These are the occurrences of all errors of its outage, which are one bug.
     began_in: str = ""  # A new or returned error began in this release, if that is another release.
     surge: Surge | None = None
+    is_critical: bool = False
+    has_ended_program: bool = False
 
     def is_below(self, least: int) -> bool:
-        return max(self.occurrences, self.with_outage) < least
+        """A critical error needs no minimum count, because a hang or a kill may be reported only once."""
+        return not self.is_critical and max(self.occurrences, self.with_outage) < least
 
 
 class Changes(NamedTuple):
@@ -105,15 +112,25 @@ class ReleaseReview:
         self._outage_judge = OutageJudge(known, self._counter)
         self._entries: dict[Release, list[Entry]] = {}
         self._baselines: dict[Release, Baseline] = {}
+        self._deployments: dict[str, Deployments] = {}  # by service
         self._origins: dict[tuple[str, str], _Origin] = {}  # Only those that needed the disk are kept.
         self._outages: dict[Release, dict[str, OutageInRelease]] = {}  # by canonical group
         self.entries = entries
         self.orders = order_releases(known.ledger)
 
+    def deployments_of(self, service: str) -> Deployments:
+        if service not in self._deployments:
+            runs = runs_of(self._known.shared).get(service, ())
+            self._deployments[service] = Deployments(runs, self._counter.environment, self._now)
+        return self._deployments[service]
+
     def find_baseline(self, release: Release) -> Baseline:
         if release not in self._baselines:
             self._baselines[release] = choose_baseline(
-                release, self.orders[release.service], self._against
+                release,
+                self.orders[release.service],
+                self._against,
+                self.deployments_of(release.service),
             )
         return self._baselines[release]
 
@@ -314,7 +331,8 @@ class ReleaseReview:
             summary = self._known.ledger.summaries.get(entry.signature)
             if len(entry.sources.releases or ()) == 1 and summary and not summary.undercounted:
                 found = yield from self._describe(group, release, Counted([], is_exact=True))
-                return found._replace(occurrences=entry.total)
+                found = found._replace(occurrences=entry.total)
+                return _with_gravity(found, [*summary.windows, *summary.days])
         parts = yield from self._counter.read_parts(group, release.service)
         counted = self._counter.count(parts, release.key)
         return (yield from self._describe(group, release, counted)) if counted.total else None
@@ -326,7 +344,7 @@ class ReleaseReview:
         if not ignored and (yield from find_hold(group, self._known, self._policy)):
             ignored = HELD
         outage = (yield from self._find_outages(release)).get(group)
-        return ErrorInRelease(
+        error = ErrorInRelease(
             group=group,
             occurrences=counted.total,
             is_exact=counted.is_exact,
@@ -334,6 +352,7 @@ class ReleaseReview:
             at_least=counted.at_least,
             with_outage=outage.occurrences if outage else 0,
         )
+        return _with_gravity(error, [part.counted for part, _ in counted.selected])
 
     def _find_outages(self, release: Release) -> Slowly[dict[str, OutageInRelease]]:
         """The outage of each canonical group that was part of one in this release."""
@@ -370,15 +389,27 @@ class ReleaseReview:
         return any(each.state == "muted" for each in verdicts)
 
 
+def _with_gravity(error: ErrorInRelease, counts: Sequence[Kind | Tally | Total]) -> ErrorInRelease:
+    return error._replace(
+        is_critical=any(each.severity == CRITICAL for each in counts),
+        has_ended_program=any(each.ended for each in counts),
+    )
+
+
 def _is_known(origin: _Origin, baseline: Baseline) -> bool:
     return baseline.makes_known(origin.first) or any(
         baseline.makes_known(name) for name in origin.releases if name != OTHER
     )
 
 
-def measure_hours(release: Release, order: ReleaseOrder, now: float) -> float:
-    """The hours for which a release has run within the last 30 days, as far as its errors tell."""
-    later = [each.first for each in order.releases if each.first > release.first]
-    is_running = all(each.last <= release.last for each in order.releases)
-    end = now if is_running else max(release.last, min(later, default=0.0))
+def measure_hours(
+    release: Release, order: ReleaseOrder, now: float, deployments: Deployments | None = None
+) -> float:
+    """The hours for which a release has run within the last 30 days, as far as its announcements or errors tell."""
+    if deployments and deployments.find(release):
+        end = deployments.find_last_seen(release)
+    else:
+        later = [each.first for each in order.releases if each.first > release.first]
+        is_running = all(each.last <= release.last for each in order.releases)
+        end = now if is_running else max(release.last, min(later, default=0.0))
     return max(end - max(release.first, now - KEPT_DAYS * DAY), SHORTEST_PERIOD) / HOUR

@@ -48,8 +48,12 @@ def find_surge(
     return Surge(peak, usual) if usual and in_window >= FACTOR * usual else None
 
 
-def _count_across_windows(own: Selected, began: float) -> int:
-    """The occurrences in a release's first 15 minutes. Most canaries run across the border of two windows."""
+def _count_across_windows(own: Selected, first_seen: float) -> int:
+    """The occurrences in an error's first 15 minutes in a release. Most canaries run across the border of two windows.
+
+    The release may have started long before, for example in staging.
+    """
+    began = max(first_seen, min((part.counted.first for part, _ in own), default=0.0))
     return sum(count for part, count in own if part.counted.last <= began + _PERIOD)
 
 

@@ -158,6 +158,8 @@ class Client:
     def release(self, name: str, wanted: ReleaseFilter) -> ReleaseVerdict:
         path = f"releases/{quote(name, safe='')}?{_format_query(wanted)}"
         verdict = self._ask("GET", path, ReleaseVerdict, seconds=LIST_SECONDS)
+        if wanted.expect_running and not verdict.expect_running:
+            raise Refused(f"the running node is too old for --expect-running: {OTHER_VERSION}")
         if verdict.against is not None:
             return verdict
         if wanted.against:

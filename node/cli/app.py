@@ -199,7 +199,7 @@ def _add_releases(verbs: Verbs) -> None:
         "The exit code is 0 if the release passes, 1 if it fails, 2 for invalid usage, "
         "and 3 if the release cannot be judged. "
         "A release fails if it has a new, returned or rising error, compared with its baseline. "
-        "A release without any error passes."
+        "Without --expect-running, a release that reports nothing passes."
     )
     for verb in (show, check):
         verb.text(
@@ -212,9 +212,12 @@ def _add_releases(verbs: Verbs) -> None:
         verb.text("--service", "only this service", default=argparse.SUPPRESS)
         text = "only occurrences in this environment, even if a rule gives them no issue"
         verb.text("--environment", text, metavar="NAME", default=argparse.SUPPRESS)
-    text = "the release that this one replaces (default: the previous release that was not rolled back)"
+    text = "the release that this one replaces (default: the release that ran before it)"
     check.text("--against", text, metavar="RELEASE")
-    check.number("--min-count", "ignore an error with fewer than N occurrences (default: 1)", default=1)
+    text = "give no verdict if the release never started, has stopped or keeps restarting; needs install() or exec"
+    check.flag("--expect-running", text)
+    text = "ignore an error with fewer than N occurrences, unless it is critical (default: 1)"
+    check.number("--min-count", text, default=1)
     text = "keep watching for this long, such as 10m, and fail at the first error that counts"
     check.text("--wait", text, metavar="TIME", default="0s")
 

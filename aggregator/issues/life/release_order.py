@@ -1,7 +1,7 @@
 """The releases of a service in order, and the release that introduced an error.
 
 Releases with comparable versions are ordered by version. All others, such as commits, are ordered by the time at which
-the fleet first saw them. The fleet sees a release only when it reports an error.
+the fleet first saw them. That is their first start if they announce themselves, and otherwise their first error.
 """
 
 from collections.abc import Collection, Iterable
@@ -20,15 +20,15 @@ from aggregator.counts.tally import OTHER, ServiceFilter, counted_name
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import Knowledge, services_of, signatures_of
 from aggregator.issues.life.releases import UNNAMED, find_spans
-from aggregator.issues.life.versions import is_below, read_version
+from aggregator.issues.life.versions import is_below, normalize_version, read_version
 
 
 class Release(NamedTuple):
     service: str
     name: str  # This is the name under which the fleet first saw it.
     key: str  # See `ReleaseName.key`.
-    first: float  # Unix seconds
-    last: float
+    first: float  # Its first start or first error was at this time, in Unix seconds.
+    last: float  # Its last error, or a later first start in some environment, was at this time.
 
 
 class ReleaseOrder:
@@ -52,6 +52,9 @@ class ReleaseOrder:
 
     def select(self, name: str) -> list[Release]:
         """The releases that a person's name for a release selects. A bare version selects its newest build."""
+        return self._select_spelling(name) or self._select_spelling(normalize_version(name))
+
+    def _select_spelling(self, name: str) -> list[Release]:
         # The counts shorten a long name, and where they cut it depends on whether it begins with its package.
         name = remove_ref_prefix(name)
         wanted, version = read_release(name), name.rpartition("@")[2]

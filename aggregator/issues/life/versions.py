@@ -88,6 +88,20 @@ def is_prerelease(release: str) -> bool:
     return bool(_PRERELEASE.match(_find_ending(read_release(release).bare_version)))
 
 
+def normalize_version(release: str) -> str:
+    """The name that Python's packaging tools give a version, such as `2.5.0rc1` for `v2.5.0-rc.1`. Other names stay."""
+    from packaging import version
+
+    name = read_release(release)
+    if not _DOTTED.match(name.version):
+        return release
+    try:
+        normalized = str(version.Version(name.version))
+    except ValueError:
+        return release
+    return f"{name.package}@{normalized}" if name.package else normalized
+
+
 def _find_ending(release: str) -> str:
     found = _DOTTED.search(release, release.rfind("@") + 1)
     return release[found.end() :] if found else ""

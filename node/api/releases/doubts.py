@@ -61,7 +61,7 @@ def _doubt_outage(outage: OutageInRelease) -> str:
 
 
 def doubt_overflow(ledger: Ledger, first_error: float | None, now: float) -> list[str]:
-    """`first_error` is the time of the release's first error, or None if it has had none."""
+    """`first_error` is the time of the release's first start or error, or None if the fleet has seen neither."""
     overflow = ledger.summaries.get(OVERFLOW_NAME)
     if overflow is None or overflow.last < now - HOUR:
         return []

@@ -28,6 +28,8 @@ from node.api.refusals import BadRequestError
 from node.api.releases.doubts import doubt_overflow, doubt_spelling, list_doubts
 from node.api.releases.readiness import why_not_ready
 from node.api.releases.returns import record_returns
+from node.api.releases.running import list_run_problems
+from node.api.releases.waiting import doubt_lost_nodes, list_errors_elsewhere, list_reachable_nodes
 from node.api.releases.warnings import (
     YOUNG,
     warn_about_baseline,
@@ -80,22 +82,37 @@ class ReleaseQueries(ErrorQueries):
                 "the name of the release is empty: `aggregator releases` lists the names"
             )
         if reason := why_not_ready(self._services):
-            return ReleaseVerdict(release=name, passed=None, reason=reason, against=wanted.against)
+            verdict = ReleaseVerdict(release=name, passed=None, reason=reason)
+        else:
+            verdict = await self._judge_release(name, wanted)
+        return replace(
+            verdict,
+            against=wanted.against,
+            expect_running=wanted.expect_running,
+            reachable_nodes=list_reachable_nodes(self._services),
+        )
+
+    async def _judge_release(self, name: str, wanted: ReleaseFilter) -> ReleaseVerdict:
+        began = self._clock.now() - wanted.waited
         review = await self._begin_review(wanted.environment, trim_release(wanted.against))
         service = counted_name(wanted.service) or find_named_service(name, review.orders)
         # Several services may have a release of this name, as in a monorepo.
         orders = [order for key, order in review.orders.items() if service in ("", key)]
         releases = [release for order in orders for release in order.select(name)]
-        if wanted.against and len(services := {each.service for each in releases}) > 1:
-            raise BadRequestError(
-                f"a baseline belongs to one service, but {join_with_and(sorted(services))} each have "
-                "this release: choose one with --service"
-            )
+        if wanted.against:
+            _require_one_service(review, releases)
         changes = await self._find_changes(review, releases)
         found = [
             await run_in_slices(self._describe(review, each, changes[each], wanted)) for each in releases
         ]
         doubts = self._list_doubts(review, name, found, wanted)
+        warnings = self._list_warnings(review, wanted, changes)
+        if wanted.expect_running:
+            doubts += list_run_problems(review, name, service, changes, wanted)
+        elif wanted.brief:
+            warnings += list_run_problems(review, name, service, changes, wanted)
+        watched = review.entries if wanted.waited else []
+        elsewhere = await run_in_slices(list_errors_elsewhere(watched, changes, began, self._known))
         has_failed = any(each.has_failed for each in found)
         baselines = {each.summary.baseline for each in found} or {
             self._guess_baseline(orders, name, wanted)
@@ -106,10 +123,10 @@ class ReleaseQueries(ErrorQueries):
             reason="" if has_failed else " ".join(doubts),
             services=found,
             known_releases=[] if found else self._name_latest(review, wanted.service),
-            warnings=self._list_warnings(review, wanted, changes),
-            against=wanted.against,
+            warnings=warnings,
             baseline=baselines.pop() if len(baselines) == 1 else "",
             doubts=doubts,
+            elsewhere=elsewhere,
         )
 
     async def _begin_review(self, environment: str, against: str = "") -> ReleaseReview:
@@ -149,6 +166,7 @@ class ReleaseQueries(ErrorQueries):
         elif len(found) == 1:
             service = found[0].summary.service
         doubts += doubt_spelling(review.entries, service, counted_name(wanted.environment))
+        doubts += doubt_lost_nodes(self._services, wanted.earlier_nodes.split())
         return list(dict.fromkeys(doubts))
 
     def _guess_baseline(self, orders: Sequence[ReleaseOrder], name: str, wanted: ReleaseFilter) -> str:
@@ -172,21 +190,26 @@ class ReleaseQueries(ErrorQueries):
         services = (
             {counted_name(wanted.service)} if wanted.service else {each.service for each in changes}
         )
-        warnings += warn_about_filter(review.entries, services, counted_name(wanted.environment))
+        is_announced = any(review.deployments_of(each).everywhere for each in services)
+        warnings += warn_about_filter(
+            review.entries, services, counted_name(wanted.environment), is_announced
+        )
         for release, found in changes.items():
             order, baseline = review.orders[release.service], review.find_baseline(release)
             warnings += warn_about_baseline(trim_release(wanted.against), release, baseline)
-            warnings += warn_about_release(release, found, order, now, baseline.name)
+            deployments = review.deployments_of(release.service)
+            warnings += warn_about_release(release, found, order, now, baseline.name, deployments)
             if found.new and YOUNG not in warnings:
                 warnings += warn_about_service(order, review.entries, now)
         return list(dict.fromkeys(warnings))
 
     def _list_recent(self, review: ReleaseReview, service: str, most: int = NAMED) -> list[Release]:
-        """The latest releases of each service that failed within 30 days."""
+        """The latest releases of each service that ran or failed within 30 days."""
         start, found = self._clock.now() - KEPT_DAYS * DAY, list[Release]()
         for name, order in review.orders.items():
             if not service or name == counted_name(service):
-                found += [each for each in reversed(order.releases) if each.last >= start][:most]
+                last_seen = review.deployments_of(name).find_last_seen
+                found += [each for each in reversed(order.releases) if last_seen(each) >= start][:most]
         return found
 
     def _summarize(
@@ -196,6 +219,7 @@ class ReleaseQueries(ErrorQueries):
             sum(not each.ignored for each in _ignore_rare(errors, least))
             for errors in (changes.new, changes.returned, changes.rising)
         )
+        deployments = review.deployments_of(release.service)
         return ReleaseRow(
             service=release.service,
             name=release.name,
@@ -206,6 +230,8 @@ class ReleaseQueries(ErrorQueries):
             rising=rising,
             baseline=review.find_baseline(release).name,
             doubts=list_doubts(changes, least),
+            state=deployments.read_state(release).value,
+            running_in=deployments.list_running_environments(release),
         )
 
     def _describe(
@@ -213,9 +239,9 @@ class ReleaseQueries(ErrorQueries):
     ) -> Slowly[ServiceRelease]:
         order, now, least = review.orders[release.service], self._clock.now(), wanted.min_count
         previous, baseline = order.find_previous(release), order.find(review.find_baseline(release).name)
-        hours = _Hours(
-            *(measure_hours(each or release, order, now) for each in (release, previous, baseline))
-        )
+        compared = release, previous or release, baseline or release
+        deployments = review.deployments_of(release.service)
+        hours = _Hours(*(measure_hours(each, order, now, deployments) for each in compared))
         known, not_seen = ([], []) if wanted.brief else (yield from review.compare(release, changes))
         describe = partial(self._describe_group, release.service, hours)
         new = yield from describe(_ignore_rare(changes.new, least))
@@ -263,6 +289,20 @@ class ReleaseQueries(ErrorQueries):
                 )
             )
         return ErrorGroup(rows, len(errors))
+
+
+def _require_one_service(review: ReleaseReview, releases: Iterable[Release]) -> None:
+    """A service without errors passes against any baseline, so it makes no request ambiguous."""
+    services = {
+        each.service
+        for each in releases
+        if not review.deployments_of(each.service).has_only_started(each)
+    }
+    if len(services) > 1:
+        raise BadRequestError(
+            f"a baseline belongs to one service, but {join_with_and(sorted(services))} each have "
+            "this release: choose one with --service"
+        )
 
 
 def _name_with_service(release: Release) -> str:

@@ -6,7 +6,9 @@ from aggregator.counts.catalog import Entry, Sources
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.release_names import is_same_release
 from aggregator.issues.life.release_order import Release, ReleaseOrder
+from aggregator.issues.life.versions import normalize_version
 from aggregator.releases.baseline import Baseline
+from aggregator.releases.deployments import Deployments
 from aggregator.releases.groups import OUTAGE, Changes
 from node.api.services import Services
 from node.api.words.releases import name_version
@@ -33,12 +35,14 @@ def warn_about_fleet(services: Services) -> Iterator[str]:
 
 
 def warn_about_filter(
-    entries: Sequence[Entry], services: Collection[str], environment: str
+    entries: Sequence[Entry], services: Collection[str], environment: str, is_announced: bool = False
 ) -> Iterator[str]:
     """A mistyped service or environment selects no errors, so the release passes. No `services` means all."""
     sources = {entry.sources for entry in entries} if services or environment else set[Sources]()
     selected = [each for each in sources if not services or not each.services.isdisjoint(services)]
     of_services = f" of the service {_join(services)}" if any(services) else ""
+    if is_announced and not selected:  # The name is right, and the service is healthy.
+        return
     if services and not selected:
         known = _join({name for each in sources for name in each.services})
         hint = f" These services have had errors: {known}." if known else ""
@@ -50,12 +54,19 @@ def warn_about_filter(
 
 
 def warn_about_release(
-    release: Release, changes: Changes, order: ReleaseOrder, now: float, baseline: str = ""
+    release: Release,
+    changes: Changes,
+    order: ReleaseOrder,
+    now: float,
+    baseline: str = "",
+    deployments: Deployments | None = None,
 ) -> Iterator[str]:
-    compared, start = (release, order.find(baseline)), now - KEPT_DAYS * DAY
-    if expired := next((each for each in compared if each and each.last < start), None):
-        name = name_version(expired.name, expired.service)
-        yield f"The counts of release {name} have expired, because its last error is more than {KEPT_DAYS} days old."
+    for compared in filter(None, (release, order.find(baseline))):
+        last_seen = deployments.find_last_seen(compared) if deployments else compared.last
+        if last_seen < now - KEPT_DAYS * DAY:
+            name = name_version(compared.name, compared.service)
+            yield f"The counts of release {name} have expired, because it was last seen more than {KEPT_DAYS} days ago."
+            break
     if any(each.ignored == OUTAGE for each in changes.new):
         yield IN_OUTAGE
 
@@ -64,11 +75,11 @@ def warn_about_baseline(against: str, release: Release, baseline: Baseline) -> I
     if not against or baseline.is_named:
         return
     name = name_version(against, release.service)
-    if is_same_release(against, release.name):
+    if is_same_release(normalize_version(against), normalize_version(release.name)):
         yield f"Release {name} cannot be its own baseline, so the check uses the default baseline."
     else:
         yield (
-            f"The fleet has seen no error from the baseline {name}, and its name does not tell its place "
+            f"The fleet has seen no start or error of the baseline {name}, and its name does not tell its place "
             "among the releases. So the check uses the default baseline."
         )
 

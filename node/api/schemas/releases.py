@@ -14,8 +14,11 @@ class ReleaseFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     environment: str = ""
     limit: Annotated[int, msgspec.Meta(ge=1)] = 10  # The list has this many releases of each service.
     min_count: Annotated[int, msgspec.Meta(ge=1)] = 1  # A rarer error does not count against a release.
-    brief: bool = False  # The verdict has only the new, returned and rising errors.
+    brief: bool = False  # The verdict is for a deploy: it omits known errors, and warns if the release has stopped.
     against: str = ""  # This release is the baseline of the verdict. The list always uses the default.
+    expect_running: bool = False  # There is no verdict unless the release runs.
+    waited: Annotated[float, msgspec.Meta(ge=0)] = 0.0  # The caller has watched for this many seconds.
+    earlier_nodes: str = ""  # These were the `reachable_nodes` when the wait began, separated by spaces.
 
 
 class ReleaseRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,6 +35,8 @@ class ReleaseRow(msgspec.Struct, frozen=True, kw_only=True):
     doubts: list[
         str
     ] = []  # These are the reasons why the fleet cannot tell whether the release is worse.
+    state: str = "unknown"  # An announced release is `running`, `intermittent` or `stopped`.
+    running_in: list[str] = []  # It runs in these named environments.
 
     @property
     def has_failed(self) -> bool:
@@ -85,11 +90,21 @@ class ServiceRelease(msgspec.Struct, frozen=True, kw_only=True):
         return self.summary.has_failed
 
 
+class ErrorElsewhere(msgspec.Struct, frozen=True, kw_only=True):
+    """An error that first appeared during the wait, outside the checked release."""
+
+    name: str
+    title: str
+    count: int
+    services: list[str]
+    first_release: str
+
+
 class ReleaseVerdict(msgspec.Struct, frozen=True, kw_only=True):
     release: str  # This is the name that was asked for.
     passed: bool | None  # It is None if there is no verdict, and `reason` then says why.
     reason: str = ""
-    services: list[ServiceRelease] = []  # It is empty if no error has this release.
+    services: list[ServiceRelease] = []  # It is empty if the release has neither started nor failed.
     known_releases: list[str] = []  # If `services` is empty, this list has the latest releases.
     warnings: list[str] = []
     against: str | None = (
@@ -99,3 +114,6 @@ class ReleaseVerdict(msgspec.Struct, frozen=True, kw_only=True):
     doubts: list[
         str
     ] = []  # These are the reasons why the counts allow no verdict. A failure overrides them.
+    expect_running: bool = False  # It repeats the request. A node before version 0.16.0 omits it.
+    reachable_nodes: list[str] = []  # These are the peer ids of other full nodes.
+    elsewhere: list[ErrorElsewhere] = []  # These errors do not change the verdict.

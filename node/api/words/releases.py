@@ -1,10 +1,10 @@
 """The verdict on a release in words for people. The command line and the web page share them."""
 
 from aggregator.counts.release_names import shorten_release
-from aggregator.text import plural
+from aggregator.text import join_with_and, plural
 from node.api.schemas.releases import ErrorGroup, ReleaseError, ReleaseRow, ServiceRelease
 
-NO_RELEASES = "No error has named a release in the last 30 days."
+NO_RELEASES = "No program has named a release in the last 30 days."
 RATES = "Rates are occurrences over time. They also change with a service's traffic, which the fleet does not know."
 RENAMED = "If only a caller was renamed, merge the two errors:"
 PEAKS = (
@@ -13,6 +13,12 @@ PEAKS = (
 )
 LOWER_BOUND = "≥ means at least: the SDK drops repeats of an error without counting them."
 UPPER_BOUND = "≤ means at most: the stored counts cannot be split by both release and environment."
+RUNNING = {"running": "yes", "intermittent": "at times", "stopped": "no"}
+_STATES = {
+    "running": "running",
+    "intermittent": "starting and ending often",
+    "stopped": "no longer running",
+}
 
 
 def name_version(release: str, service: str) -> str:
@@ -41,6 +47,12 @@ def describe_changes(row: ReleaseRow) -> str:
         return "no new, returned or rising errors"
     (count, kind), *others = (each for each in counts if each[0])
     return ", ".join([plural(count, f"{kind} error"), *(f"{count:,} {kind}" for count, kind in others)])
+
+
+def describe_state(row: ReleaseRow) -> str:
+    """Such as `running in production`. It is empty if the release has not announced itself."""
+    where = f" in {join_with_and(row.running_in)}" if row.running_in else ""
+    return _STATES.get(row.state, "") + where
 
 
 def describe_baseline(baseline: str, service: str) -> str:

@@ -141,6 +141,8 @@ class Tools:
         Compared with its baseline (the release that it replaces), the errors of a release are new, returned (they had
         been fixed), rising, known, or not seen (so far). Only new, returned and rising errors count against it. If
         `passed` is null, `reason` says why there is no verdict.
+        `state` is running, stopped, intermittent (a frequent job or a crash loop), or unknown if the release has not
+        announced itself. A release that has stopped can still pass.
         Rates are occurrences in an hour, and depend on traffic, which is unknown.
         `release`: such as 2.5.0, shop@2.5.0 or a commit. The names of the errors work with show_error.
         """

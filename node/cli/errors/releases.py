@@ -1,9 +1,12 @@
 """`aggregator releases` lists the releases, `releases show` sorts the errors of one, and `releases check` judges it."""
 
+import shutil
 import sys
 import textwrap
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
 
 from aggregator.counts.release_names import shorten_release
 from aggregator.text import join_with_and
@@ -19,11 +22,12 @@ from node.api.schemas.releases import (
 )
 from node.api.words import releases as words
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
-from node.cli.tables import BOLD, NAME, ago, paint, safe, table
+from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
 from node.config import SetupError
 
 NO_VERDICT = UNREACHABLE  # the exit code
 POLL = 1.0  # seconds between two questions of `--wait`
+RESTART = 60.0  # A wait lasts at most this many seconds longer if the node is restarting at its end.
 LINE = 80  # characters
 SHOWN = 20  # A group prints this many errors.
 HINTS = 5  # A verdict explains this many errors that began in another release or have a namesake.
@@ -33,6 +37,7 @@ FIGURES = {
     "Not seen": ("TIMES BEFORE", "RATE BEFORE"),
 }
 IGNORED = "An error with a reason in brackets does not count against the release."
+ELSEWHERE = "first seen during the wait, without effect on the verdict"
 CLEAR_LINE = "\r\x1b[K"
 
 
@@ -60,6 +65,7 @@ def check(
     min_count: int = 1,
     wait: str = "0s",
     against: str = "",
+    expect_running: bool = False,
 ) -> Answer | int:
     """Only a verdict against the release exits with 1, because deploy scripts roll back on that."""
     seconds = read_duration(wait)
@@ -71,6 +77,7 @@ def check(
         min_count=min_count,
         brief=True,
         against=against.strip(),
+        expect_running=expect_running,
     )
     _require_name(name)
     if seconds > 0 and not sys.stderr.isatty():  # The log of a deploy must show why nothing happens.
@@ -86,7 +93,7 @@ def check(
         return Answer(found, "", NO_VERDICT) if cli.as_json else NO_VERDICT
     _warn(cli, found.warnings)
     code = NO_VERDICT if found.passed is None else DONE if found.passed else PROBLEM
-    return Answer(found, lambda found: _format_verdict(found, service), code)
+    return Answer(found, lambda found: _format_verdict(found, service) + _format_elsewhere(found), code)
 
 
 def _require_name(name: str) -> str:
@@ -97,23 +104,26 @@ def _require_name(name: str) -> str:
 
 def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> ReleaseVerdict:
     """Ask until the release fails or the time is over. A node that has answered once may restart meanwhile."""
-    deadline, has_answered = time.monotonic() + seconds, False
+    began, has_answered = time.monotonic(), False
     is_terminal = seconds > 0 and sys.stderr.isatty()
     try:
         while True:
-            is_last = time.monotonic() >= deadline
             try:
                 found, has_answered = cli.node.release(name, wanted), True
             except Unreachable as error:
                 if not has_answered:
                     raise
                 found = ReleaseVerdict(release=name, passed=None, reason=str(error))
-            if found.passed is False or is_last:
+            is_starting = found.passed is None and not found.doubts
+            end = seconds + min(seconds, RESTART) if is_starting else seconds
+            if found.passed is False or wanted.waited >= end:
                 return found
-            left = max(deadline - time.monotonic(), 0.0)
+            left = max(began + end - time.monotonic(), 0.0)
             if is_terminal:
                 print(CLEAR_LINE + _format_progress(found, left), end="", file=sys.stderr, flush=True)
             time.sleep(min(POLL, left))
+            nodes = wanted.earlier_nodes or " ".join(found.reachable_nodes)
+            wanted = replace(wanted, waited=time.monotonic() - began, earlier_nodes=nodes)
     finally:
         if is_terminal:
             print(CLEAR_LINE, end="", file=sys.stderr, flush=True)
@@ -138,7 +148,7 @@ def _fill(text: str) -> str:
 
 def _format_list(found: ReleaseList, service: str) -> str:
     if not found.releases and service:
-        return _fill(f"No error of the service {service} has named a release in the last 30 days.")
+        return _fill(f"No program of the service {service} has named a release in the last 30 days.")
     if not found.releases:
         return f'{words.NO_RELEASES}\nTo name one: aggregator.install(release="1.0"), or AGGREGATOR_RELEASE=1.0'
     rows = [
@@ -150,11 +160,12 @@ def _format_list(found: ReleaseList, service: str) -> str:
             row.new,
             row.returned,
             row.rising,
+            words.RUNNING.get(row.state, row.state),
         )
         for row in found.releases
     ]
-    columns = "SERVICE", "RELEASE", "BASELINE", "FIRST SEEN", "NEW", "RETURNED", "RISING"
-    parts = [table(columns, rows, "")]
+    columns = "SERVICE", "RELEASE", "BASELINE", "FIRST SEEN", "NEW", "RETURNED", "RISING", "RUNNING"
+    parts = [_fit_list(columns, rows)]
     if unclear := [
         words.name_release(row) for row in found.releases if row.doubts and not row.has_failed
     ]:
@@ -162,6 +173,34 @@ def _format_list(found: ReleaseList, service: str) -> str:
     if sys.stdout.isatty():
         parts.append("To see one: aggregator releases show RELEASE")
     return "\n\n".join(parts)
+
+
+def _fit_list(columns: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
+    """If long names leave no room on a terminal, omit columns that `releases show` also has."""
+    cells = dict(zip(columns, zip(*rows, strict=True), strict=True))
+    for optional in ("BASELINE", "FIRST SEEN"):
+        widths = [max(len(safe(each)) for each in (name, *column)) for name, column in cells.items()]
+        width = sum(widths) + len(GAP) * (len(widths) - 1)
+        if sys.stdout.isatty() and width > shutil.get_terminal_size().columns:
+            del cells[optional]
+    return table(list(cells), zip(*cells.values(), strict=True), "")
+
+
+def _format_elsewhere(found: ReleaseVerdict) -> str:
+    if not found.elsewhere:
+        return ""
+    rows = [
+        (
+            each.name[:NAME],
+            f"{each.count:,}",
+            ", ".join(each.services) or "-",
+            shorten_release(each.first_release) or "-",
+            each.title,
+        )
+        for each in found.elsewhere
+    ]
+    columns = "ERROR", "TIMES", "SERVICE", "RELEASE", "TITLE"
+    return f"\n\n{paint('Elsewhere', BOLD)}: {ELSEWHERE}\n{table(columns, rows, '')}"
 
 
 def _format_verdict(found: ReleaseVerdict, service: str) -> str:
@@ -186,6 +225,8 @@ def _format_groups(found: ReleaseVerdict, service: str) -> str:
     for each in found.services:
         row = each.summary
         text = f"{words.name_release(row)} was first seen {ago(row.first_seen)}."
+        if state := words.describe_state(row):
+            text += f" It is {state}."
         baseline = words.describe_baseline(row.baseline, row.service)
         parts.append(_fill(f"{text} It has {words.describe_verdict(each)}. {baseline}"))
         parts += _format_service(each)

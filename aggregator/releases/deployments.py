@@ -1,0 +1,115 @@
+"""Where the releases of a service have announced themselves, and whether they still run.
+
+A check without an environment does not say which deploy it means, and a release that runs in staging must not hide a
+canary that has died in production. So the release is expected in every environment that the deploy may concern.
+"""
+
+from collections.abc import Iterator, Sequence
+from enum import StrEnum
+from typing import NamedTuple
+
+from aggregator.counts.day import DAY
+from aggregator.counts.release_names import read_release
+from aggregator.issues.life.release_order import Release
+from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
+
+IN_USE = DAY  # An environment is in use for this long after a release last ran there.
+
+
+class RunState(StrEnum):
+    """If the state of a release differs between environments, the first of these states describes the release."""
+
+    RUNNING = "running"
+    RESTARTED = "restarted"  # It runs, but began anew in the second half of a wait.
+    INTERMITTENT = "intermittent"
+    STOPPED = "stopped"
+    UNKNOWN = "unknown"  # It has not announced itself.
+
+
+class Deployment(NamedTuple):
+    """One release in one environment."""
+
+    started: StartedRelease
+    runs: ServiceRuns
+
+    def read_state(self, now: float, waited: float = 0.0) -> RunState:
+        if self.started.is_running(now):
+            has_restarted = self.started.has_restarted_within(waited / 2, now)
+            return RunState.RESTARTED if has_restarted else RunState.RUNNING
+        if self.started.is_intermittent and now < self.started.run.last_seen + LEASE:
+            return RunState.INTERMITTENT
+        return RunState.STOPPED
+
+    def is_superseded(self, now: float) -> bool:
+        """Whether a newer release runs in its environment."""
+        newer = (each for each in self.runs.releases if each.first_start > self.started.first_start)
+        return any(each.is_running(now) for each in newer)
+
+    def list_replaced(self) -> Iterator[str]:
+        """The release that it replaced, then the release that this one replaced, and so on."""
+        replaced = {each.name: each.replaces for each in self.runs.releases}
+        name = self.started.name
+        while name := replaced.pop(name, ""):
+            yield name
+
+
+class Deployments:
+    """The announcements of one service. An empty `environment` selects all environments."""
+
+    def __init__(self, runs: Sequence[ServiceRuns], environment: str, now: float) -> None:
+        self._now = now
+        every = [Deployment(started, each) for each in runs for started in each.releases]
+        self.everywhere = sorted(every, key=lambda each: each.started.first_start)
+        self._selected = [each for each in self.everywhere if environment in ("", each.runs.environment)]
+        self._by_key: dict[str, list[Deployment]] = {}
+        for each in self._selected:
+            self._by_key.setdefault(read_release(each.started.name).key, []).append(each)
+
+    def find(self, release: Release) -> list[Deployment]:
+        """The deployments of a release, in the order of their first starts."""
+        return self._by_key.get(release.key, [])
+
+    def find_last_seen(self, release: Release) -> float:
+        """The last time at which a release is known to have run or failed."""
+        if self.read_state(release) is RunState.RUNNING:
+            return self._now
+        return max([release.last, *(each.started.run.last_seen for each in self.find(release))])
+
+    def has_only_started(self, release: Release) -> bool:
+        """Whether the last sighting of a release is a first start rather than an error."""
+        return any(each.started.first_start == release.last for each in self.everywhere)
+
+    def read_state(self, release: Release) -> RunState:
+        return self._combine(self.find(release))
+
+    def list_running_environments(self, release: Release) -> list[str]:
+        running = (each for each in self.find(release) if each.started.is_running(self._now))
+        return sorted({each.runs.environment for each in running} - {""})
+
+    def read_expected_states(
+        self, release: Release, against: Release | None, waited: float
+    ) -> dict[str, RunState]:
+        """The state of a release in each environment where it should run. It is empty if it has started nowhere.
+
+        `against` is the baseline that the user has named, which shows the environments that the deploy concerns.
+        """
+        own = self.find(release)
+        if not own:
+            return {}
+        expected = self._list_in_use(self.find(against) if against else [])
+        expected = expected or self._list_in_use(self._selected)
+        *earlier, latest = own
+        expected -= {each.runs.environment for each in earlier if each.is_superseded(self._now)}
+        expected.add(latest.runs.environment)
+        return {
+            name: self._combine([each for each in own if each.runs.environment == name], waited)
+            for name in sorted(expected)
+        }
+
+    def _list_in_use(self, deployments: Sequence[Deployment]) -> set[str]:
+        start = self._now - IN_USE
+        return {each.runs.environment for each in deployments if each.started.run.last_seen >= start}
+
+    def _combine(self, deployments: Sequence[Deployment], waited: float = 0.0) -> RunState:
+        states = {each.read_state(self._now, waited) for each in deployments}
+        return next((each for each in RunState if each in states), RunState.UNKNOWN)

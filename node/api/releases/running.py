@@ -1,0 +1,79 @@
+"""The signs that a release does not run steadily. They are doubts with `--expect-running`, and otherwise warnings."""
+
+from collections.abc import Iterator, Mapping
+
+from aggregator.issues.life.release_order import Release
+from aggregator.releases.deployments import RunState
+from aggregator.releases.groups import Changes, ReleaseReview
+from node.api.schemas.releases import ReleaseFilter
+from node.api.words.answers import NAME
+from node.api.words.releases import name_version
+
+_PROBLEMS = {
+    RunState.UNKNOWN: "{release} has not announced a start{where}.",
+    RunState.STOPPED: "{release} no longer runs{where}.",
+    RunState.RESTARTED: "{release} started again{where} in the second half of the wait, so it may be in a crash loop.",
+    RunState.INTERMITTENT: "{release} keeps starting and ending{where}, like a frequent job or a crash loop.",
+}
+_REQUIREMENTS = (
+    "It may have failed to start, or a name may differ from what the program reports. "
+    "--expect-running needs a program that calls `aggregator.install()`, and version 0.16.0 or later of the library "
+    "and the nodes. Start a program that uses an SDK with `aggregator exec --service NAME --release RELEASE`."
+)
+_SEVERAL = "The service has several environments. To check only one, pass --environment."
+
+
+def list_run_problems(
+    review: ReleaseReview,
+    name: str,
+    service: str,
+    changes: Mapping[Release, Changes],
+    wanted: ReleaseFilter,
+) -> list[str]:
+    """`changes` has the releases that `name` selects. An empty `service` means that the user has named none."""
+
+    def is_watched(service: str) -> bool:
+        return wanted.expect_running or bool(review.deployments_of(service).everywhere)
+
+    if not changes:
+        services = [service] if service else list(review.orders) or [""]
+        return [_explain_absence(name, service, wanted)] if all(map(is_watched, services)) else []
+    problems: list[str] = []
+    for release, found in changes.items():
+        if is_watched(release.service):
+            problems += _explain_states(review, release, wanted)
+            problems += _explain_crash(found, wanted.min_count)
+    return problems
+
+
+def _explain_states(review: ReleaseReview, release: Release, wanted: ReleaseFilter) -> list[str]:
+    baseline = review.find_baseline(release)
+    against = review.orders[release.service].find(baseline.name) if baseline.is_named else None
+    states = review.deployments_of(release.service).read_expected_states(release, against, wanted.waited)
+    if not states:
+        return [_explain_absence(release.name, release.service, wanted)]
+    problems = [
+        _format_problem(state, release.name, release.service, environment)
+        for environment, state in states.items()
+        if state is not RunState.RUNNING
+    ]
+    return [*problems, _SEVERAL] if problems and len(states) > 1 else problems
+
+
+def _explain_absence(name: str, service: str, wanted: ReleaseFilter) -> str:
+    problem = _format_problem(RunState.UNKNOWN, name, service, wanted.environment)
+    return f"{problem} {_REQUIREMENTS}" if wanted.expect_running else problem
+
+
+def _explain_crash(changes: Changes, least: int) -> Iterator[str]:
+    rare = [each for each in (*changes.new, *changes.returned) if each.is_below(least)]
+    if crashes := [each.group for each in rare if each.has_ended_program and not each.ignored]:
+        yield (
+            f"The error {min(crashes)[:NAME]} is below the minimum count of {least:,}, but it has ended a program. "
+            "Mute the error to accept it."
+        )
+
+
+def _format_problem(state: RunState, name: str, service: str, environment: str) -> str:
+    release = f"Release {name_version(name, service)}" + (f" of {service}" if service else "")
+    return _PROBLEMS[state].format(release=release, where=f" in {environment}" if environment else "")

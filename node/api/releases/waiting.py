@@ -1,0 +1,65 @@
+"""What has happened around a release while `releases check --wait` watched it.
+
+The node remembers nothing about a wait, because it may restart meanwhile. Instead, each request says how long the
+command has waited, and which full nodes were reachable at first.
+"""
+
+import heapq
+from collections.abc import Mapping, Sequence
+
+from aggregator.counts.catalog import Entry, keep
+from aggregator.issues.knowledge import Knowledge, known_outline
+from aggregator.issues.life.release_order import Release
+from aggregator.releases.groups import Changes
+from aggregator.state import canonical
+from aggregator.steps import Slowly
+from node.api.schemas.releases import ErrorElsewhere
+from node.api.services import Services
+
+NODES = 32  # The peer ids of this many nodes fit into a request.
+LISTED = 20  # A verdict lists this many errors of other services and releases.
+
+_CUT_OFF = (
+    "This node lost contact with all other full nodes during the wait, so errors of the release may be missing. "
+    "Run `aggregator machines` to see which nodes are offline."
+)
+
+
+def list_reachable_nodes(services: Services) -> list[str]:
+    """The peer ids of other full nodes. A connection can stay open after its node has fallen silent."""
+    cluster = services.cluster
+    if cluster is None or not cluster.is_running:
+        return []
+    peers, elapsed = cluster.replica.peers, services.context.clock.elapsed()
+    return [each for each in cluster.neighbours() if peers.state(each, elapsed) != "away"][:NODES]
+
+
+def doubt_lost_nodes(services: Services, earlier: Sequence[str]) -> list[str]:
+    """`earlier` is a result of `list_reachable_nodes`. A node that stops cleanly hands over its errors first."""
+    if not earlier or services.cluster is None or list_reachable_nodes(services):
+        return []
+    absences = services.cluster.attendance.absences_of(earlier)
+    stopped = {peer for peer, absence in absences.items() if absence.state == "left"}
+    return [] if stopped.issuperset(earlier) else [_CUT_OFF]
+
+
+def list_errors_elsewhere(
+    entries: Sequence[Entry], changes: Mapping[Release, Changes], since: float, known: Knowledge
+) -> Slowly[list[ErrorElsewhere]]:
+    """The most frequent errors that first appeared after `since`, apart from the errors in `changes`."""
+    own = {group for each in changes.values() for group in each.groups}
+    recent = yield from keep(entries, lambda entry: entry.first >= since)
+    others = yield from keep(recent, lambda entry: canonical(known.shared, entry.group) not in own)
+    rows: list[ErrorElsewhere] = []
+    for entry in heapq.nlargest(LISTED, others, key=lambda entry: entry.total):
+        outline = yield from known_outline(canonical(known.shared, entry.group), known)
+        rows.append(
+            ErrorElsewhere(
+                name=entry.signature,
+                title=outline.title if outline else "",
+                count=entry.total,
+                services=sorted(entry.sources.services - {""}),
+                first_release=entry.first_release,
+            )
+        )
+    return rows

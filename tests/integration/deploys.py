@@ -4,10 +4,12 @@ import hashlib
 
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import OVERFLOW_NAME
+from aggregator.releases.local_runs import update_reports
 from aggregator.state import Fact, FactKey, IssueState, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.cover import CauseName
 from aggregator.state.outages import PREFIX
+from aggregator.state.runs import Program
 from node.api.commands import Commands
 from node.api.queries import Queries
 from node.api.schemas.decisions import DecisionRequest
@@ -24,13 +26,41 @@ def number_of(error):
 class Deploys:
     def __init__(self, directory, clock):
         self.directory, self.clock, self.node = directory, clock, Counted(clock)
+        self._programs, self._reports = {}, {}  # by machine
 
     async def start(self):
         self.view = FakeView(self.directory, node=await self.node.start())
         self.queries, self.commands = Queries(self.view.services), Commands(self.view.services, examine)
         return self
 
-    async def fail(self, release, *errors, count=1, service="shop", title="", **more):
+    async def run(self, release, service="shop", environment="", machine="web"):
+        """The machine announces this release in place of its previous one. An empty release only stops that one."""
+        self.clock.time += 1
+        await self._report_programs()
+        now, programs = (
+            self.clock.time,
+            self._programs.setdefault(f"{service} {environment} {machine}", {}),
+        )
+        if release in programs and programs[release].is_running:
+            return
+        programs |= {key: each._replace(is_running=False) for key, each in programs.items()}
+        programs[release] = Program(service, environment, release, now, now, is_running=True)
+        await self._report_programs()
+
+    async def _report_programs(self):
+        for machine, programs in self._programs.items():
+            programs |= {
+                key: each._replace(last_seen=self.clock.time)
+                for key, each in programs.items()
+                if each.is_running
+            }
+            self._reports[machine] = update_reports(
+                self._reports.get(machine, []), list(programs.values())
+            )
+            self.view.services.runs.record(self._reports[machine], machine)
+        await self.view.services.runs.catch_up()
+
+    async def fail(self, release, *errors, count=1, service="shop", title="", severity=1, **more):
         """The errors occur a second after the last ones, on this machine, so they may share its tallies."""
         self.clock.time += 1
         now = self.clock.time
@@ -43,7 +73,7 @@ class Deploys:
                 count,
                 now,
                 now,
-                1,
+                severity,
                 service,
                 release=release,
                 **more,
@@ -72,6 +102,7 @@ class Deploys:
     async def wait(self, seconds):
         self.clock.time += seconds
         await self.node.expire()
+        await self._report_programs()
 
     async def decide(self, action, *errors, **more):
         self.clock.time += 1

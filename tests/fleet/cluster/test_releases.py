@@ -9,6 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from node.api.schemas.releases import ReleaseFilter
 from tests import forked
 from tests.fleet.fleet import name
 from tests.fleet.harness import ROOT
@@ -67,7 +68,7 @@ def test_a_canary_on_a_light_node_fails_for_its_one_new_bug(tmp_path_factory):
             assert releases(full, *wrong).returncode == 2
 
 
-def test_a_node_gives_no_verdict_until_it_has_caught_up(tmp_path):
+def test_a_node_gives_no_verdict_until_it_has_caught_up_or_after_it_has_lost_its_fleet(tmp_path):
     with ExitStack() as stack:
         first, second = Machine(tmp_path / "first", stack).found(), Machine(tmp_path / "second", stack)
         first.report_now(failing("1.0", [1]))
@@ -83,19 +84,32 @@ def test_a_node_gives_no_verdict_until_it_has_caught_up(tmp_path):
         assert codes == {0}
         assert "Known" in releases(second, "show", "2.0").stdout
 
+        def judge(*earlier_nodes):
+            return second.control.release("2.0", ReleaseFilter(earlier_nodes=" ".join(earlier_nodes)))
 
-# The canary runs once. It has an old bug, and the commit's file says what else it does.
+        [peer] = judge().reachable_nodes
+        first.kill()
+        wait_for(lambda: "lost contact" in judge(peer).reason)
+        assert judge().passed
+        first.start()
+        second.wait_linked(first)
+        wait_for(lambda: judge(peer).passed)
+        first.stop()
+        wait_for(lambda: not judge().reachable_nodes and judge(peer).passed)
+
+
+# The canary runs until `deploy.sh` stops it. It has an old bug, and the commit's file says what else it does.
 DEPLOY = """#!/bin/sh
 echo "$1" >> calls
 case $1 in
   --print-running) cat running ;;
-  --canary) "$PYTHON" billing.py "$2" && echo yes > alive || echo no > alive ;;
-  --is-canary-alive) grep -q yes alive ;;
+  --canary) ("$PYTHON" billing.py "$2" 2> log &) | head -n 1 > pid ;;
+  --rollback) xargs -r kill < pid; : > pid ;;
   --all) echo "$2" > running ;;
 esac
 """
 BILLING = """
-import logging, pathlib, sys
+import logging, os, pathlib, signal, sys
 code = pathlib.Path(sys.argv[1]).read_text()
 if code == "no start":
     sys.exit(1)
@@ -106,6 +120,11 @@ for job in [lambda: 1 / 0] + [lambda: {}["currency"]] * (4 if code == "bug" else
         job()
     except Exception:
         logging.exception("the job failed")
+aggregator.flush()
+if code == "killed":
+    os.kill(os.getpid(), signal.SIGKILL)
+print(os.getpid(), flush=True)
+signal.pause()
 """
 
 
@@ -116,6 +135,7 @@ def test_the_script_of_the_guide_stops_each_bad_commit_and_ships_the_fix(tmp_pat
         "bbbbbbb": "bug",
         "ccccccc": "bug",
         "ddddddd": "no start",
+        "fffffff": "killed",
         "eeeeeee": "good",
     }
     with ExitStack() as stack:
@@ -137,14 +157,19 @@ def test_the_script_of_the_guide_stops_each_bad_commit_and_ships_the_fix(tmp_pat
             done = run(command + script.replace("--wait 10m", f"--wait {wait}"), commit)
             return done, (full.directory / "calls").read_text().split()[-1]
 
-        run('./deploy.sh --canary "$1"', "aaaaaaa")
+        stack.callback(run, "./deploy.sh --rollback", "")
+        run('./deploy.sh --canary "$1"; ./deploy.sh --rollback', "aaaaaaa")
         wait_for(full.control.errors)
         for commit in ("bbbbbbb", "ccccccc"):
             done, last_call = deploy(commit, "2m")
             assert (done.returncode, last_call) == (1, "--rollback")
             assert f"Failed: billing {commit} has 1 new error. Its baseline is aaaaaaa." in done.stdout
         assert "began in bbbbbbb." in done.stdout
-        assert [deploy(commit, "1s")[1] for commit in ("ddddddd", "eeeeeee")] == ["--rollback", "--all"]
+        for commit, reason in (("ddddddd", "has not announced a start"), ("fffffff", "no longer runs")):
+            done, last_call = deploy(commit, "1s")
+            assert (done.returncode, last_call) == (1, "--rollback")
+            assert f"No verdict: Release {commit} of billing {reason}." in done.stdout
+        assert deploy("eeeeeee", "1s")[1] == "--all"
         assert (full.directory / "running").read_text() == "eeeeeee\n"
 
         full.report_now(failing("ccccccc", [1]))
@@ -162,5 +187,7 @@ def test_a_node_that_is_too_old_for_a_baseline_gives_no_verdict(tmp_path):
         old.environment = environment
         refused = releases(old, "check", "1.1", "--against", "1.0")
         assert (refused.returncode, "too old for --against" in refused.stderr) == (3, True)
+        refused = releases(old, "check", "1.1", "--expect-running")
+        assert (refused.returncode, "too old for --expect-running" in refused.stderr) == (3, True)
         passed = releases(old, "check", "1.1")
         assert (passed.returncode, "too old to compare" in passed.stderr) == (0, True)

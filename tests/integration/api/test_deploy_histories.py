@@ -2,6 +2,7 @@
 
 Every history is judged twice: against the release that really ran, and against the default baseline. Where the default
 gets a history wrong, `by_default` records its verdict. docs/reference/release-checks.md lists these limits.
+Every history is also told with programs that announce themselves, where `if_announced` records a wrong default.
 """
 
 from typing import NamedTuple
@@ -28,14 +29,32 @@ class History(NamedTuple):
     verdict: str
     by_default: str = ""
     options: dict | None = None
+    if_announced: str = ""
 
 
-def fail(release, *errors, **more):
-    return lambda shop: shop.fail(release, *errors, **more)
+class SilentDeploys(Deploys):
+    async def run(self, *arguments, **more):
+        """These programs announce nothing."""
+
+
+def start(release):
+    return lambda shop: shop.run(release)
+
+
+def fail(release, *errors, machine="web", **more):
+    async def step(shop):
+        await shop.run(release, more.get("service", "shop"), more.get("environment", ""), machine)
+        await shop.fail(release, *errors, **more)
+
+    return step
 
 
 def outage(release, cause, *errors, **more):
-    return lambda shop: shop.fail_together(release, cause, *errors, **more)
+    async def step(shop):
+        await shop.run(release, more.get("service", "shop"), more.get("environment", ""))
+        await shop.fail_together(release, cause, *errors, **more)
+
+    return step
 
 
 def wait(seconds):
@@ -95,11 +114,11 @@ GOOD = {
         "2.4.1", "2.4.0", PASSES,
     ),
     "one forgotten machine runs a release of last month": History(
-        [*runs("1.0", OLD), *runs("1.1", BUG, days=20), fail("1.0", OLD), fail("1.2", BUG)],
+        [*runs("1.0", OLD), *runs("1.1", BUG, days=20), fail("1.0", OLD, machine="old"), fail("1.2", BUG)],
         "1.2", "1.1", PASSES,
     ),
     "one forgotten machine fails after the release of this morning": History(
-        [*runs("1.0", OLD), fail("1.1", BUG), wait(3 * HOUR), fail("1.0", OLD), fail("1.2", BUG)],
+        [*runs("1.0", OLD), fail("1.1", BUG), wait(3 * HOUR), fail("1.0", OLD, machine="old"), fail("1.2", BUG)],
         "1.2", "1.1", PASSES, by_default=FAILS,
     ),
     "the commit after a stopped one has the fix": History(
@@ -112,9 +131,9 @@ GOOD = {
         [fail("1.0", RARE), wait(90 * DAY), *runs("1.9", OLD), fail("2.0", RARE, count=300)], "2.0", "1.9", PASSES
     ),
     "the running release never had an error": History(
-        [*runs("1.0", OLD), fail("1.2", OLD)], "1.2", "1.1", PASSES
+        [*runs("1.0", OLD), start("1.1"), fail("1.2", OLD)], "1.2", "1.1", PASSES
     ),
-    "the running commit never had an error": History([*runs(A, OLD), fail(C, OLD)], C, B, PASSES),
+    "the running commit never had an error": History([*runs(A, OLD), start(B), fail(C, OLD)], C, B, PASSES),
     "the bug occurred before the programs named their release": History(
         [*runs("", OLD), fail("1.0", OLD)], "1.0", "0.9", PASSES
     ),
@@ -127,7 +146,7 @@ GOOD = {
     ),
     "production has run a beta for weeks": History(
         [*runs("1.0", OLD), *runs("2.0-beta.1", BUG, days=20), fail("2.0", BUG)],
-        "2.0", "2.0-beta.1", PASSES, by_default=FAILS,
+        "2.0", "2.0-beta.1", PASSES, by_default=FAILS, if_announced=FAILS,
     ),
     "a returned bug has shipped with the running release": History(
         [*runs("1.0", OLD, BUG), decide("resolve", BUG), *runs("1.1", OLD, BUG), fail("1.2", BUG)],
@@ -147,10 +166,11 @@ BAD = {
         [*runs(A, OLD), fail(A, OLD), fail(B, OLD, BUG), fail(A, OLD), wait(3 * DAY), fail(C, BUG)], C, A, FAILS
     ),
     "the running commit has no error after the rollback": History(
-        [*runs(A, OLD), fail(B, BUG), wait(HOUR), fail(C, BUG)], C, A, FAILS, by_default=PASSES
+        [*runs(A, OLD), fail(B, BUG), start(A), wait(HOUR), fail(C, BUG)], C, A, FAILS, by_default=PASSES
     ),
     "the running release never had an error, and the stopped one had the bug": History(
-        [*runs("1.0", OLD), fail("1.2", BUG), wait(HOUR), fail("1.3", BUG)], "1.3", "1.1", FAILS, by_default=PASSES
+        [*runs("1.0", OLD), start("1.1"), fail("1.2", BUG), start("1.1"), wait(HOUR), fail("1.3", BUG)],
+        "1.3", "1.1", FAILS, by_default=PASSES,
     ),
     "the final release has the bug of its release candidate": History(
         [*runs("2.4.0", OLD), *runs("2.5.0-rc.1", BUG, **STAGING), fail("2.5.0", BUG, **PRODUCTION)],
@@ -164,7 +184,7 @@ BAD = {
         [*runs("2.4.0", OLD), fail("2.5.0", BUG, **STAGING), fail("2.4.1", BUG, **PRODUCTION)], "2.4.1", "2.4.0", FAILS
     ),
     "the canary fails before the running commit has its first error": History(
-        [fail(B, BUG), wait(MINUTE), fail(A, OLD)], B, A, FAILS
+        [start(A), fail(B, BUG), wait(MINUTE), fail(A, OLD)], B, A, FAILS
     ),
     "a function with six callers breaks": History(
         [*runs("1.0", OLD), outage("1.1", "KeyError: 'account' in views.find_user")],
@@ -235,8 +255,10 @@ QUICK = "the next commit has the bug of a stopped commit"
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[] if name == QUICK else pytest.mark.long) for name in HISTORIES]
 )
-async def test_the_verdict_on_a_deploy_history(tmp_path, name):
-    history, shop = HISTORIES[name], await Deploys(tmp_path, FakeClock(NOON)).start()
+@pytest.mark.parametrize("announces", [False, True], ids=["silent", "announced"])
+async def test_the_verdict_on_a_deploy_history(tmp_path, name, announces):
+    history = HISTORIES[name]
+    shop = await (Deploys if announces else SilentDeploys)(tmp_path, FakeClock(NOON)).start()
     for step in history.steps:
         await step(shop)
     verdicts = []
@@ -246,4 +268,5 @@ async def test_the_verdict_on_a_deploy_history(tmp_path, name):
         )
         assert found.services
         verdicts.append({True: PASSES, False: FAILS, None: NO_VERDICT}[found.passed])
-    assert verdicts == [history.verdict, history.by_default or history.verdict]
+    by_default = history.if_announced if announces else history.by_default
+    assert verdicts == [history.verdict, by_default or history.verdict]

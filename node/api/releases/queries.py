@@ -111,7 +111,7 @@ class ReleaseQueries(ErrorQueries):
             doubts += list_run_problems(review, name, service, changes, wanted)
         elif wanted.brief:
             warnings += list_run_problems(review, name, service, changes, wanted)
-        watched = review.entries if wanted.waited else []
+        watched = review.entries if wanted.waited else ()
         elsewhere = await run_in_slices(list_errors_elsewhere(watched, changes, began, self._known))
         has_failed = any(each.has_failed for each in found)
         baselines = {each.summary.baseline for each in found} or {

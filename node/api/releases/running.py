@@ -57,7 +57,7 @@ def _explain_states(review: ReleaseReview, release: Release, wanted: ReleaseFilt
         for environment, state in states.items()
         if state is not RunState.RUNNING
     ]
-    return [*problems, _SEVERAL] if problems and len(states) > 1 else problems
+    return [" ".join([*problems, _SEVERAL])] if problems and len(states) > 1 else problems
 
 
 def _explain_absence(name: str, service: str, wanted: ReleaseFilter) -> str:

@@ -236,6 +236,8 @@ def _format_groups(found: ReleaseVerdict, service: str) -> str:
 def _format_unknown(found: ReleaseVerdict, service: str, verdict: str = "") -> str:
     names = ", ".join(found.known_releases)
     known = f"The latest releases are {names}." if names else words.NO_RELEASES
+    if found.expect_running:  # The reason has already said that the release is unknown.
+        return _fill(known)
     baseline = f" {words.describe_baseline(found.baseline, service)}" if found.baseline else ""
     return f"{_fill(verdict + words.explain_unknown(found.release, service) + baseline)}\n{_fill(known)}"
 

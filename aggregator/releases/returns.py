@@ -1,7 +1,7 @@
 """Finds the first release in which a fixed or resolved error came back.
 
 `issues/life/returns.py` says whether the error is back. This module names the release that is to blame. That is never
-a release that had the error before the fix, or one with a lower version, so a rollback passes.
+a release that had the error before the fix, a lower version or an earlier commit, so a rollback passes.
 
 The fleet does not know when a release was built. So a release that was built before the fix can be blamed if it has its
 first error after the issue was closed.
@@ -15,6 +15,7 @@ from aggregator.issues.knowledge import Knowledge, find_closing, signatures_of
 from aggregator.issues.life.endings import Progress
 from aggregator.issues.life.release_order import Release, ReleaseOrder, order_releases
 from aggregator.issues.life.releases import Span, find_spans
+from aggregator.issues.life.running import FirstStarts, find_earlier_commits, list_first_starts
 from aggregator.issues.life.versions import find_lower_releases
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
@@ -93,7 +94,8 @@ def add_returns(
         spans = find_spans(
             signatures_of(group, known), known.ledger, known.history, service.__eq__, [fix.at]
         )
-        if order and (release := _find_first_release(list(spans), fix, order)):
+        starts = list_first_starts([service], known)
+        if order and (release := _find_first_release(list(spans), fix, order, starts)):
             found.append(ReleaseReturn(after, service, release.name))
     return [*(shared.read(kinds.RETURNS, group) or ()), *found][-KEPT_RETURNS:] if found else None
 
@@ -123,12 +125,15 @@ def _find_fix(
     return _Fix(at + 1, at + grace, reopened, failed.union(counted or ()), counted is not None)
 
 
-def _find_first_release(spans: Sequence[Span], fix: _Fix, order: ReleaseOrder) -> Release | None:
+def _find_first_release(
+    spans: Sequence[Span], fix: _Fix, order: ReleaseOrder, starts: Sequence[FirstStarts]
+) -> Release | None:
     old = set(fix.failed).union(*(_list_earlier(span, fix, order) for span in spans))
     if all(span.counts.first > fix.at for span in spans) and not old:
         # The counts from before the fix have expired, so any release of that time may have had the error.
         old.update(each.name for each in order.releases if each.first <= fix.at)
     old.update(name for _, name in find_lower_releases(spans, fix.at, old))
+    old.update(name for _, name in find_earlier_commits(spans, starts, old))
     old_releases = set(map(order.find, old))
     candidates = [
         (max(span.counts.first, release.first), place, release)

@@ -178,3 +178,15 @@ async def test_errors_that_appeared_elsewhere_during_the_wait_do_not_change_the_
         (name(2), "7.0"),
         (name(3), "1.0"),
     ]
+
+
+async def test_an_earlier_commit_does_not_take_the_blame_for_a_returned_error(shop):
+    await shop.run(A, machine="forgotten")
+    await shop.run(B)
+    await shop.fail(B, 1)
+    await shop.decide("resolve", 1)
+    await shop.wait(HOUR)
+    await shop.fail(A, 1)
+    await shop.run(C)
+    await shop.fail(C, 1)
+    assert await shop.groups(C) == {"returned": [1]}

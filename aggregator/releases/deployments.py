@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
-from aggregator.issues.life.release_order import Release
+from aggregator.issues.life.release_order import Release, ReleaseOrder
 from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
 
 IN_USE = DAY  # An environment is in use for this long after a release last ran there.
@@ -74,6 +74,13 @@ class Deployments:
         if self.read_state(release) is RunState.RUNNING:
             return self._now
         return max([release.last, *(each.started.run.last_seen for each in self.find(release))])
+
+    def choose_listed(self, order: ReleaseOrder, start: float, most: int) -> list[Release]:
+        """The releases that were seen since `start`, the newest first. Newer ones do not displace a running release."""
+        recent = [each for each in reversed(order.releases) if self.find_last_seen(each) >= start]
+        older = sorted(recent[1:], key=lambda each: self.read_state(each) is not RunState.RUNNING)
+        chosen = {*recent[:1], *older[: most - 1]}
+        return [each for each in recent if each in chosen]
 
     def has_only_started(self, release: Release) -> bool:
         """Whether the last sighting of a release is a first start rather than an error."""

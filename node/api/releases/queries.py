@@ -208,8 +208,7 @@ class ReleaseQueries(ErrorQueries):
         start, found = self._clock.now() - KEPT_DAYS * DAY, list[Release]()
         for name, order in review.orders.items():
             if not service or name == counted_name(service):
-                last_seen = review.deployments_of(name).find_last_seen
-                found += [each for each in reversed(order.releases) if last_seen(each) >= start][:most]
+                found += review.deployments_of(name).choose_listed(order, start, most)
         return found
 
     def _summarize(

@@ -190,3 +190,10 @@ async def test_an_earlier_commit_does_not_take_the_blame_for_a_returned_error(sh
     await shop.run(C)
     await shop.fail(C, 1)
     assert await shop.groups(C) == {"returned": [1]}
+
+
+async def test_newer_releases_do_not_push_a_running_release_off_the_list(shop):
+    await shop.run(A, **PRODUCTION)
+    for release in (B, C, D):
+        await shop.run(release, **STAGING)
+    assert [row[0] for row in await shop.listed(limit=3)] == [D, C, A]

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
+from aggregator.counts.sightings import Sighting
 from aggregator.issues.life.release_order import Release, ReleaseOrder
 from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
 
@@ -81,6 +82,19 @@ class Deployments:
         older = sorted(recent[1:], key=lambda each: self.read_state(each) is not RunState.RUNNING)
         chosen = {*recent[:1], *older[: most - 1]}
         return [each for each in recent if each in chosen]
+
+    def select_aliases(self, order: ReleaseOrder, name: str) -> list[Release]:
+        """`exec` may announce `2.5.0` while the SDK of its program reports `2.5.0+41`. Those errors must count."""
+        selected = order.select(name)
+        if not selected or not all(map(self.has_only_started, selected)):
+            return []
+        announced = {read_release(each.started.name).key for each in self.everywhere}
+        others = ReleaseOrder(
+            Sighting(each.service, each.name, each.first, each.last)
+            for each in order.releases
+            if each.key not in announced and each.first >= selected[0].first
+        )
+        return others.select(name)
 
     def has_only_started(self, release: Release) -> bool:
         """Whether the last sighting of a release is a first start rather than an error."""

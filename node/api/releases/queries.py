@@ -99,6 +99,8 @@ class ReleaseQueries(ErrorQueries):
         # Several services may have a release of this name, as in a monorepo.
         orders = [order for key, order in review.orders.items() if service in ("", key)]
         releases = [release for order in orders for release in order.select(name)]
+        for each in sorted({release.service for release in releases}):
+            releases += review.deployments_of(each).select_aliases(review.orders[each], name)
         if wanted.against:
             _require_one_service(review, releases)
         changes = await self._find_changes(review, releases)

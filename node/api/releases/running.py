@@ -18,7 +18,8 @@ _PROBLEMS = {
 _REQUIREMENTS = (
     "It may have failed to start, or a name may differ from what the program reports. "
     "--expect-running needs a program that calls `aggregator.install()`, and version 0.16.0 or later of the library "
-    "and the nodes. Start a program that uses an SDK with `aggregator exec --service NAME --release RELEASE`."
+    "and the nodes. If the program uses an SDK, set AGGREGATOR_RELEASE and start it with "
+    "`aggregator exec --service NAME`."
 )
 _SEVERAL = "The service has several environments. To check only one, pass --environment."
 
@@ -39,10 +40,16 @@ def list_run_problems(
         services = [service] if service else list(review.orders) or [""]
         return [_explain_absence(name, service, wanted)] if all(map(is_watched, services)) else []
     problems: list[str] = []
+    announced = [each for each in changes if review.deployments_of(each.service).find(each)]
     for release, found in changes.items():
-        if is_watched(release.service):
+        if not is_watched(release.service):
+            continue
+        is_alias = release not in announced and any(
+            each.service == release.service for each in announced
+        )
+        if not is_alias:
             problems += _explain_states(review, release, wanted)
-            problems += _explain_crash(found, wanted.min_count)
+        problems += _explain_crash(found, wanted.min_count)
     return problems
 
 

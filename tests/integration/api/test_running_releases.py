@@ -197,3 +197,14 @@ async def test_newer_releases_do_not_push_a_running_release_off_the_list(shop):
     for release in (B, C, D):
         await shop.run(release, **STAGING)
     assert [row[0] for row in await shop.listed(limit=3)] == [D, C, A]
+
+
+@pytest.mark.parametrize(("announced", "reported"), [("2.5.0", "2.5.0+41"), ("v2.5.0-rc.1", "2.5.0rc1")])
+async def test_an_announcement_does_not_hide_the_errors_of_another_spelling(shop, announced, reported):
+    await shop.run("2.4.0")
+    await shop.fail("2.4.0", 1)
+    await shop.run(announced)
+    await shop.fail(reported, 1)
+    assert not await why_not(shop, announced, against="2.4.0")
+    await shop.fail(reported, 2)
+    assert (await shop.judge(announced)).passed is False

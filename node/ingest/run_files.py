@@ -10,7 +10,7 @@ import stat
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import lru_cache
-from itertools import chain, islice, zip_longest
+from itertools import chain, islice
 from pathlib import Path
 
 import trio
@@ -76,9 +76,10 @@ class RunFiles:
                 status, known = os.lstat(path), self._programs.get(path)
                 was_running = known is not None and known.is_running
                 by_account[user_behind(status.st_uid)].append((was_running, status.st_mtime, path))
-        turns = zip_longest(*(sorted(files, reverse=True) for files in by_account.values()))
-        chosen = islice(filter(None, chain.from_iterable(turns)), MOST_FILES)
-        return [path for _, _, path in chosen]
+        turns = chain.from_iterable(
+            enumerate(sorted(files, reverse=True)) for files in by_account.values()
+        )
+        return [path for _turn, (_, _, path) in sorted(turns)[:MOST_FILES]]
 
     def _read_file(self, path: str, now: float) -> Program | None:
         """Also delete the file if it has expired. Raises `OSError`."""

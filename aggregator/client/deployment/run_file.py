@@ -28,7 +28,7 @@ _DAY = 86_400
 READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 _WRITE_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
 _FLOCK = struct.Struct("hhqqi4x")  # The first field of `struct flock` is the kind of lock.
-_SEPARATORS = str.maketrans("-_+@/", ".....")
+_SEPARATORS = str.maketrans("-_+@/:", "......")
 
 
 class RunLock:
@@ -101,11 +101,13 @@ def _describe_program(settings: Settings) -> bytes:
 
 
 def _redact_name(name: str) -> str:
-    """The first redaction takes 3 ms, so short words and commits skip it. The node redacts every name again."""
+    """The first redaction takes 3 ms, so plain words and commits skip it. The node redacts every name again."""
+    if ":" in name and "@" in name:  # An address may contain a password.
+        return redact_text(name)
     for word in name.translate(_SEPARATORS).split("."):
-        is_short = len(word) <= 15 and word.isalnum()
+        is_plain = word.isalnum() if len(word) <= 15 else word.isalpha() and word.islower()
         is_commit = len(word) == 40 and not word.strip("0123456789abcdef")
-        if word and not is_short and not is_commit:
+        if word and not is_plain and not is_commit:
             return redact_text(name)
     return name
 

@@ -108,6 +108,10 @@ class Story:
                 for step in _read_steps(kind, block):
                     if step.command == "aggregator node":
                         self._stack.enter_context(self.worlds[step.machine].node())
+                    elif step.command.endswith("&"):
+                        self._stack.enter_context(
+                            self.worlds[step.machine].background(step.command[:-1])
+                        )
                     elif not step.command.startswith(_ON_A_REAL_MACHINE):
                         yield step
 

@@ -102,6 +102,17 @@ class World:
             process.terminate()
             process.wait(SECONDS)
 
+    @contextmanager
+    def background(self, command: str) -> Generator[None]:
+        """Run a command within the block."""
+        with subprocess.Popen(
+            ["/bin/sh", "-c", f"exec {command}"], env=self.environment, cwd=self.path
+        ) as process:
+            try:
+                yield
+            finally:
+                process.kill()
+
     def _listens(self) -> bool:
         with closing(socket.socket(socket.AF_UNIX)) as probe:
             return probe.connect_ex(self.environment["AGGREGATOR_SOCKET"]) == 0

@@ -51,7 +51,7 @@ aggregator.report('nobody listens to me')
 aggregator.flush(2)"
 ls -l /var/spool/error-aggregator
 await 'counted spooled' 1
-await 'ls /var/spool/error-aggregator | wc -l' 0
+await 'ls -I "*.run" /var/spool/error-aggregator | wc -l' 0
 
 . /src/tests/machine/jobs.sh
 

@@ -117,7 +117,7 @@ cp /root/cursor $CURSOR
 systemctl start $WATCHER
 await 'grep -l worker.service /var/spool/error-aggregator/* 2>/dev/null | wc -l' 6
 systemctl start error-aggregator
-await 'ls /var/spool/error-aggregator | wc -l' 0
+await 'ls -I "*.run" /var/spool/error-aggregator | wc -l' 0
 settle
 expect worker=9
 

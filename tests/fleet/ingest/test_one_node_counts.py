@@ -107,6 +107,8 @@ def test_killed_node_loses_no_report_and_counts_none_twice(start: Start, rounds:
         lambda: sum(counted(node).values()) >= sum(expected.values()), "all counted", shown=node.story
     )
     assert counted(node) == expected
-    eventually(lambda: not list(node.spool.iterdir()), "the spool is drained")
+    eventually(
+        lambda: all(each.suffix == ".run" for each in node.spool.iterdir()), "the spool is drained"
+    )
     node.restart()
     assert counted(node) == expected

@@ -104,7 +104,7 @@ def test_without_an_extra_errors_are_reported_and_other_commands_name_their_extr
     }
     user.run(CRASH, status=1)
     user.run("aggregator exec -- sh -c 'echo no flour >&2; exit 3'", status=3)
-    spooled = b"".join(each.read_bytes() for each in (tmp_path / "spool").iterdir())
+    spooled = b"".join(each.read_bytes() for each in (tmp_path / "spool").glob("*.spool"))
     assert (b"no bread today" in spooled, b"no flour" in spooled) == (True, True)
     wanted = {
         "init": "node",

@@ -130,11 +130,13 @@ def test_programs_continue_while_the_disk_of_the_node_is_full(tmp_path: Path) ->
         disk.fill(node.pid)
         program = programs.run(tmp_path, REPORTING.format(count=50))
         assert (program.returncode, program.stderr) == (0, "")
-        assert list(node.spool.iterdir())
+        assert list(node.spool.glob("*.spool"))
         assert eventually(lambda: node.control.status().told_to_wait, "the node gives a reason")
         assert node.counts() == {}
         disk.free(node.pid)
-        eventually(lambda: not list(node.spool.iterdir()), "the spool is drained")
+        eventually(
+            lambda: all(each.suffix == ".run" for each in node.spool.iterdir()), "the spool is drained"
+        )
         assert (len(node.counts()), sum(node.counts().values())) == (50, 50)
 
 

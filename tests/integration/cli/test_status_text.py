@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
+from aggregator.state.runs import Program
 from node.api.queries import Queries
 from node.api.schemas.status import DeliveryStatus
 from node.api.words.answers import mute_text
@@ -38,6 +39,19 @@ async def test_status_fits_80_columns_and_says_each_thing_once(tmp_path, monkeyp
     assert max(map(len, text.splitlines())) <= 80
     for part in ("panic --end", "To fix it", Reason.BAD_CREDENTIALS.value, "2 others online, 1 offline"):
         assert " ".join(text.split()).count(part) == 1, text
+
+
+async def test_status_names_the_latest_running_programs(tmp_path):
+    view = some_view(tmp_path)
+    view.programs = [Program("shop", "production", f"1.{n}", n, 99, True) for n in range(10)]
+    view.programs += [Program("mailer", "", "", 20, 99, True), Program("ended", "", "", 30, 30, False)]
+    full = await Queries(view.services).status()
+    assert len(full.programs) == 11
+    for status in (full, replace(full, deliveries=DeliveryStatus())):
+        text = " ".join(status_text(status, "24h").split())
+        assert "Programs mailer (no release), started" in text
+        assert "shop 1.9 in production, started" in text
+        assert text.endswith("and 3 more: aggregator status --json")
 
 
 async def test_status_names_an_unreadable_spool_unless_it_belongs_to_another_node(tmp_path, monkeypatch):

@@ -68,7 +68,7 @@ def fail(folder, code, **variables):
 def test_a_failure_is_marked_if_the_node_or_its_spool_has_it(tmp_path, node, program, allowed):
     (tmp_path / allowed).chmod(0o700)
     assert fail(tmp_path, PROGRAMS[program]) == (True, [])
-    assert len(node.records) + len(os.listdir(tmp_path / "shared")) == 1
+    assert len(node.records) + len(list(tmp_path.glob("shared/*.spool"))) == 1
 
 
 @pytest.mark.parametrize("program", PROGRAMS)

@@ -74,7 +74,7 @@ def test_program_whose_library_was_deleted_still_fills_the_spool(tmp_path):
     delete = "os.unlink(os.path.dirname(aggregator.__file__))"
     done = run(tmp_path, PROGRAM.format(after_install=delete + IMPORT_HOOK), patient=False)
     assert done.stdout == ""
-    records = [each for path in (tmp_path / "spool").iterdir() for each in read_spool(path)[1]]
+    records = [each for path in (tmp_path / "spool").glob("*.spool") for each in read_spool(path)[1]]
     assert count(records) == EXPECTED
 
 

@@ -33,7 +33,7 @@ def test_first_repeats_go_singly_and_never_cause_different_errors_to_be_folded(t
 @pytest.mark.long
 def test_repeats_are_folded_while_no_node_is_there(tmp_path):
     run(tmp_path, BURST)
-    (spool,) = (tmp_path / "spool").iterdir()
+    (spool,) = (tmp_path / "spool").glob("*.spool")
     assert [each["count"] for each in read_spool(spool)[1]] == [150, 150, 1, 1]
 
 

@@ -12,6 +12,7 @@ import pytest
 
 from aggregator.records.hangs import describe_hang
 from aggregator.records.record import ErrorRecord
+from tests.integration.client.announcements import list_programs, list_running
 from tests.integration.client.reports import count
 from tests.integration.client.servers import Server
 from tests.integration.fake_node import FakeNode
@@ -131,9 +132,13 @@ def test_idle_client_recycling_reload_and_stop_report_nothing(tmp_path):
     with FakeNode(tmp_path / "ingest.sock") as node, serve(tmp_path, *options) as server:
         server.get("/idle")
         server.connect().close()
+        (announced,) = list_programs(tmp_path)
         assert len({server.get("/") for _ in range(3)}) == 2
+        assert [each.since for each in list_programs(tmp_path)] == [announced.since]
+        (tmp_path / "gunicorn.conf.py").write_text(INSTALL.replace("'shop'", "'shop', '2.0'") + SETTINGS)
         server.process.send_signal(signal.SIGHUP)
         server.wait(lambda: server.read_log().count("the user's hook has run") == 3)
+        assert list_running(tmp_path) == [("shop", "", "2.0")]
         with server.connect() as link:
             link.sendall(b"GET /slow HTTP/1.0\r\n\r\n")
             server.wait(lambda: list(tmp_path.glob("*.deaf")))

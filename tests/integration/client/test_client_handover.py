@@ -24,7 +24,7 @@ async def grind():
 
 
 def count_spooled(folder):
-    return sum(len(read_spool(path)[1]) for path in (folder / "spool").iterdir())
+    return sum(len(read_spool(path)[1]) for path in (folder / "spool").glob("*.spool"))
 
 
 @pytest.mark.long

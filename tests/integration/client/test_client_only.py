@@ -56,7 +56,7 @@ def test_exec_ignores_modules_in_the_current_folder(installed: Path, tmp_path: P
         assert (done.returncode, done.stdout) == (3, f"given {path} -- --help\n")
         assert done.stderr.startswith("error\n")
         assert "wrong file" not in done.stderr
-    spooled = b"".join(path.read_bytes() for path in (tmp_path / "spool").iterdir())
+    spooled = b"".join(path.read_bytes() for path in (tmp_path / "spool").glob("*.spool"))
     assert spooled.count(b'"exit_status":3') == 3
 
 

@@ -1,6 +1,7 @@
 """The node hangs, is down, or loses its database. No error is lost or counted twice."""
 
 import os
+import shutil
 import socket
 import threading
 import time
@@ -41,8 +42,10 @@ def install(folder: Path, **options: str) -> None:
 
 
 def spools(folder: Path) -> list[Path]:
-    """All files except the probe, which appears if a busy machine makes a test slow."""
-    return sorted(path for path in (folder / "spool").glob("*") if path.suffix != ".check-in")
+    """All files except the announcement and the probe, which appears if a busy machine makes a test slow."""
+    return sorted(
+        path for path in (folder / "spool").glob("*") if path.suffix not in (".check-in", ".run")
+    )
 
 
 def report(first: int, last: int) -> None:
@@ -302,6 +305,7 @@ def test_a_flush_tries_a_full_disk_again(tmp_path: Path, monkeypatch: pytest.Mon
     monkeypatch.setattr(outbox, "MEMORY_RECORDS", 5)
     monkeypatch.setattr(transport, "SPILL_RETRY_SECONDS", 3_600)
     in_the_way = tmp_path / "spool"
+    shutil.rmtree(in_the_way, ignore_errors=True)
     in_the_way.touch()
     report(0, 100)
     assert not aggregator.flush(PATIENCE)
@@ -460,7 +464,7 @@ def test_a_file_in_place_of_the_socket_is_not_used(tmp_path: Path) -> None:
 def test_a_link_in_the_spool_directory_is_not_followed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "spool").mkdir()
+    (tmp_path / "spool").mkdir(exist_ok=True)
     (tmp_path / "victim").write_text("precious")
     monkeypatch.setattr("os.urandom", bytes)  # of this many zeros
     (tmp_path / "spool" / f".{'00' * 16}.new").symlink_to(tmp_path / "victim")

@@ -207,6 +207,6 @@ async def test_errors_of_a_container_wait_until_the_node_runs(tmp_path: Path) ->
     async with host(tmp_path):
         pass
     assert await trio.to_thread.run_sync(run, read_compose(), tmp_path) != 0
-    assert len(list((tmp_path / "spool").iterdir())) == 1
+    assert len(list((tmp_path / "spool").glob("*.spool"))) == 1
     async with ingesting(tmp_path) as node:
         assert (await sender_of(node))["sender"]["spooled"]

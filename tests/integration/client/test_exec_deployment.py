@@ -134,7 +134,7 @@ def test_a_scheduled_job_keeps_its_identity_and_shares_its_service_with_its_erro
     finish(start(INSTALL, "--every", "30d", PYTHONPATH=str(ROOT)))  # No node runs, so do not wait.
     (path,) = (tmp_path / "spool").glob("*.check-in*")
     job = msgspec.json.decode(path.read_bytes())["check_in"]
-    (spool,) = set(path.parent.iterdir()) - {path}
+    (spool,) = set(path.parent.glob("*.spool")) - {path}
     assert (job["name"], read_names(job)) == ("run.sh", ("run.sh", "", ""))
     assert [read_names(each) for each in read_spool(spool)[1]] == [("run.sh", *LEARNED[1:])]
 

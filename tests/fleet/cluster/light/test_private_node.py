@@ -163,8 +163,12 @@ def test_invitation_in_a_file_also_serves_a_job_that_this_job_submits(worker, fu
 
 
 def test_status_and_doctor_examine_the_node_of_their_job(worker):
-    status, output, _ = worker.run("aggregator status && { aggregator doctor; true; }")
+    script = 'until ls "${AGGREGATOR_SOCKET%/*}"/spool/*.run; do sleep 0.05; done; '
+    script += "aggregator status && { aggregator doctor; true; }"
+    status, output, _ = worker.run(script, "--service", "mill", AGGREGATOR_RELEASE="1.4.2")
     assert status == 0
+    assert "mill 1.4.2, started" in output
+    assert not list(worker.spool.glob("*.run"))
     assert "light node" in output
     assert "has mode" not in output
 
@@ -175,8 +179,12 @@ def test_node_of_the_machine_is_preferred(worker, full):
 
 
 def test_job_without_errors_does_not_wait_for_the_node(worker):
+    names = {"AGGREGATOR_SERVICE": "mill", "AGGREGATOR_RELEASE": "1.4.2"}
     job = worker.start(
-        "echo started; read line", AGGREGATOR_INVITATION=os.devnull, PYTHONPATH=stall_node(worker)
+        "echo started; read line",
+        AGGREGATOR_INVITATION=os.devnull,
+        PYTHONPATH=stall_node(worker),
+        **names,
     )
     assert worker.finish(job) == (0, "started\n", [])
 
@@ -190,14 +198,14 @@ def stall_node(worker):
 
 def test_rank_on_another_host_uses_the_ordinary_spool(worker):
     assert worker.run(f"{ON_OTHER_HOST} {crash('dates')}; true") == (0, "", [])
-    (file,) = worker.spool.iterdir()
+    (file,) = worker.spool.glob("*.spool")
     assert b"no dates" in file.read_bytes()
 
 
 def test_crash_on_another_host_is_spooled_once_without_an_invitation(worker):
     del worker.environment["AGGREGATOR_INVITATION"]
     assert worker.run(f"{ON_OTHER_HOST} {crash('kale')}", SLURM_JOB_NUM_NODES=2) == (1, "", [])
-    assert [file.suffix for file in worker.spool.iterdir()] == [".spool"]
+    assert sorted(file.suffix for file in worker.spool.iterdir()) == [".run", ".spool"]
 
 
 @pytest.mark.parametrize("kind", ["expired", "full nodes", "damaged"])

@@ -1,0 +1,126 @@
+"""`install()` and `exec` announce that a program runs."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.fleet.machines import wait_for
+from tests.integration.client.announcements import list_programs, list_running
+from tests.integration.programs import SECONDS, environment, run, start
+
+SHOP = ("shop", "production", "1.4.2")
+INSTALL = """
+import os, sys
+from aggregator.client.api import install, uninstall
+def pause():
+    print("paused", flush=True)
+    sys.stdin.readline()
+install("shop", "1.4.2", "production")
+"""
+DAEMON = """
+if os.fork():
+    sys.exit()
+os.setsid()
+os.closerange(3, 256)
+files = [open(os.devnull, "wb", 0) for _ in range(20)]
+pause()
+uninstall()
+for file in files:
+    file.write(b"still open")
+pause()
+"""
+
+
+def wait_paused(process):
+    assert process.stdout.readline() == "paused\n"
+
+
+def resume(process):
+    print(file=process.stdin, flush=True)
+    wait_paused(process)
+
+
+def start_exec(folder, *arguments, **variables):
+    return subprocess.Popen(
+        [sys.executable, "-m", "aggregator", "exec", *arguments],
+        env=environment(folder, AGGREGATOR_RELEASE="1.4.2") | variables,
+        text=True,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    )
+
+
+def test_run_lasts_until_its_last_process_is_killed(tmp_path):
+    with start(tmp_path, INSTALL + "pause()") as first:
+        wait_paused(first)
+        (began,) = list_programs(tmp_path)
+        second = start(tmp_path, INSTALL + "pause()")
+        wait_paused(second)
+    with second:
+        assert list_running(tmp_path) == [SHOP]
+        second.kill()
+    assert list_programs(tmp_path) == [(*SHOP, began.since, began.since, False)]
+
+
+def test_daemon_stays_announced_and_uninstall_spares_its_descriptors(tmp_path):
+    with start(tmp_path, INSTALL + DAEMON) as parent:
+        wait_paused(parent)
+        parent.wait(SECONDS)
+        assert list_running(tmp_path) == [SHOP]
+        resume(parent)
+        assert list_running(tmp_path) == []
+
+
+def test_second_install_replaces_the_names_but_a_child_cannot_end_the_run(tmp_path):
+    child = "if not os.fork():\n    install('helper')\n    os._exit(0)\nos.wait()\npause()\n"
+    with start(tmp_path, INSTALL + child + "install(hooks=())\npause()") as process:
+        wait_paused(process)
+        assert list_running(tmp_path) == [SHOP]
+        resume(process)
+        assert list_running(tmp_path) == [("program", "", "")]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("variables", [{"AGGREGATOR_DISABLED": "1"}, {"AGGREGATOR_ON_ABSENT": "drop"}])
+def test_program_that_may_not_use_the_spool_announces_nothing(tmp_path, variables):
+    with start_exec(tmp_path, "--service", "shop", sys.executable, "-c", INSTALL, **variables) as job:
+        assert job.wait(SECONDS) == 0
+    assert not (tmp_path / "spool").exists()
+
+
+@pytest.mark.long
+def test_library_works_silently_without_ctypes_or_a_usable_spool(tmp_path):
+    without_ctypes = run(tmp_path, "import sys\nsys.modules['_ctypes'] = None" + INSTALL)
+    without_spool = run(tmp_path, INSTALL, AGGREGATOR_SPOOL="/dev/null/spool")
+    assert without_ctypes.stderr == without_spool.stderr == ""
+
+
+def test_exec_announces_its_command_but_not_a_process_that_outlives_it(tmp_path):
+    script = "read line; exec 3<&0; cat <&3 >/dev/null 2>&1 &"
+    options = "--service", "shop", "--environment", "production"
+    with start_exec(tmp_path, *options, "--", "sh", "-c", script) as job:
+        wait_for(lambda: list_running(tmp_path) == [SHOP])
+        print(file=job.stdin, flush=True)
+        job.wait(SECONDS)
+        assert list_running(tmp_path) == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("arguments", "release"),
+    [(["false"], "1"), (["--service", "shop", "false"], ""), (["--service", "shop", "/absent"], "1")],
+)
+def test_exec_needs_a_service_a_release_and_a_command_that_starts(tmp_path, arguments, release):
+    with start_exec(tmp_path, *arguments, AGGREGATOR_RELEASE=release) as job:
+        job.wait(SECONDS)
+    assert [each.suffix for each in (tmp_path / "spool").iterdir()] == [".spool"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("before", [["store", "--"], ["shop", "--", "sh", "-c", '"$@"; true', "-"]])
+def test_exec_and_install_announce_one_program(tmp_path, before):
+    with start_exec(tmp_path, "--service", *before, sys.executable, "-c", INSTALL + "pause()") as job:
+        wait_paused(job)
+        wait_for(lambda: list_running(tmp_path) == [SHOP])
+    assert [each[:3] for each in list_programs(tmp_path)] == [SHOP]

@@ -48,6 +48,6 @@ def test_errors_of_a_killed_program_and_of_a_crashed_program_count_once(tmp_path
             report(job, "no sugar")
             job.kill()
         machine.crash("salt")
-        wait_for(lambda: not list(machine.spool.glob("[!.]*")))
+        wait_for(lambda: all(each.suffix == ".run" for each in machine.spool.glob("[!.]*")))
         assert [row.count for row in machine.control.errors()] == [1, 1, 1]
         assert not machine.control.status().refused

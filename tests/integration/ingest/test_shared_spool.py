@@ -206,7 +206,7 @@ def test_a_process_without_threads_unlocks_every_file_while_a_node_takes_them(tm
         uwsgi.forbids_threads = lambda: True
         for _ in range({sender.SPOOL_FILES + 2}):
             aggregator.report("no flour")
-            (path,) = pathlib.Path(os.environ["AGGREGATOR_SPOOL"]).iterdir()
+            (path,) = pathlib.Path(os.environ["AGGREGATOR_SPOOL"]).glob("*.spool")
             with path.open() as file:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             path.unlink()

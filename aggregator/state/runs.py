@@ -4,7 +4,7 @@ A *run* is a period in which a machine has a process of a release without a gap.
 Instead, each release has the latest run of one machine, its *witness*. `releases/witnesses.py` chooses that machine.
 """
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Annotated, NamedTuple
 
 import msgspec
@@ -12,6 +12,7 @@ import msgspec
 from aggregator.counts.tally import Name
 from aggregator.state.check_ins import Seconds
 
+LOOK_SECONDS = 5.0  # A node looks at the programs of its machine this often.
 KEPT_RELEASES = 24  # With the longest names, these just fit into the 4 KiB of a decision.
 WITNESS_CHARS = 8
 YOUNG_SECONDS = 900  # Nodes report a run every minute until it has this age.
@@ -29,6 +30,9 @@ class Program(NamedTuple):
     since: float  # Its latest run began at this time.
     last_seen: float  # The node last saw it running at this time, or else this equals `since`.
     is_running: bool
+
+
+ListPrograms = Callable[[], Awaitable[list[Program]]]
 
 
 class RunReport(msgspec.Struct, frozen=True, array_like=True):

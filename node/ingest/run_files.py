@@ -8,7 +8,7 @@ import os
 import re
 import stat
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from itertools import chain, islice
 from pathlib import Path
@@ -25,14 +25,11 @@ from node.clock import Clock
 from node.identity import user_behind
 from node.ingest.spool import SHARED
 
-LOOK_SECONDS = 5.0
 MOST_FILES = 1_024  # One look reads at most this many files.
 MOST_ENTRIES = 50_000  # One look lists at most this many names of a directory.
 FILE_BYTES = 4_096
 FOREIGN_SECONDS = 30 * DAY  # A file that is invalid, or has another boot id, is deleted at this age.
 NAME = re.compile(r"\d+-[0-9a-f]+\.run")
-
-ListPrograms = Callable[[], Awaitable[list[Program]]]
 
 
 class RunFiles:

@@ -11,6 +11,7 @@ import trio
 
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import Decision, SharedState, kinds
+from aggregator.state.runs import LOOK_SECONDS, ListPrograms
 from node.api.light_state import LightState
 from node.api.on_demand import Serve
 from node.api.services import LightServices
@@ -24,7 +25,6 @@ from node.config.schema import Node
 from node.context import Context
 from node.ingest.occurrences import OccurrenceKeeper
 from node.ingest.otlp import SdkReceiver
-from node.ingest.run_files import LOOK_SECONDS, ListPrograms
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.ports import serve_port, serve_sentry, serve_socket_on_demand

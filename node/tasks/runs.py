@@ -9,9 +9,8 @@ from aggregator.counts.sightings import Sightings
 from aggregator.releases.local_runs import update_reports
 from aggregator.releases.run_table import MOST_SERVICES, RunTable
 from aggregator.state import Decision, kinds
-from aggregator.state.runs import RunReport
+from aggregator.state.runs import LOOK_SECONDS, ListPrograms, RunReport
 from node.context import Context
-from node.ingest.run_files import LOOK_SECONDS, ListPrograms
 from node.store import StoreError
 from node.store.month_tables import merge_sightings
 from node.store.state import StateStore

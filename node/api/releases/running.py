@@ -17,9 +17,9 @@ _PROBLEMS = {
 }
 _REQUIREMENTS = (
     "It may have failed to start, or a name may differ from what the program reports. "
-    "--expect-running needs a program that calls `aggregator.install()`, and version 0.16.0 or later of the library "
-    "and the nodes. If the program uses an SDK, set AGGREGATOR_RELEASE and start it with "
-    "`aggregator exec --service NAME`."
+    "--expect-running needs a program that calls `aggregator.install()` and can write to its node's spool, "
+    "and version 0.16.0 or later of the library and the nodes. "
+    "If the program uses an SDK, set AGGREGATOR_RELEASE and start it with `aggregator exec --service NAME`."
 )
 _SEVERAL = "The service has several environments. To check only one, pass --environment."
 

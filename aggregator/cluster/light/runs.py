@@ -54,6 +54,7 @@ class RunOutbox:
         self._sent: Sequence[RunReport] = ()
         self._news_since = self._renewal = math.inf
         self._old_nodes = OldNodes()
+        self._last_peer = ""  # This full node has taken the last reports.
 
     @property
     def has_news(self) -> bool:
@@ -75,7 +76,18 @@ class RunOutbox:
             self._renewal = math.inf
 
     def order(self, addresses: Sequence[str], contacts: Contacts) -> Sequence[str]:
-        """Other calls stay spread over all full nodes, so that the first upgraded node is not overloaded."""
+        """A stop goes to the node that took the start, because another node may not have received the start yet.
+
+        Most calls stay spread over all full nodes, so that the first upgraded node is not overloaded.
+        """
+        if self.has_news and self._last_peer:
+            known = contacts.addresses
+            last = {
+                each
+                for each in addresses
+                if known[each].peer == self._last_peer and not known[each].failures
+            }
+            addresses = sorted(addresses, key=lambda each: each not in last)
         if self.reports and (self.has_news or self._advice.is_watched):
             return self._old_nodes.put_last(addresses, contacts)
         return addresses
@@ -85,7 +97,7 @@ class RunOutbox:
     ) -> None:
         """Without `advice`, the reports stay due until every full node that answers has ignored them."""
         if advice:
-            self._advice = advice
+            self._advice, self._last_peer = advice, peer
             self._old_nodes.discard(peer)
         else:
             is_last_resort = peer in self._old_nodes

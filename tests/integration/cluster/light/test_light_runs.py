@@ -52,3 +52,15 @@ async def test_a_new_release_is_retried_until_a_node_answers(autojump_clock, mak
         node.fault = ""
         await run_program(fleet, sender, 60)
     assert list_reports(node)
+
+
+async def test_a_stop_goes_to_the_node_that_took_the_start(autojump_clock, make_fleet):
+    fleet = make_fleet(4)
+    for node in fleet.nodes:
+        node.receipt["runs"] = RunAdvice(is_watched=True)
+    async with fleet.running() as sender:
+        for _ in range(5):
+            program = await run_program(fleet, sender, 5)
+            sender.on_programs([program._replace(is_running=False)])
+            await trio.sleep(5)
+    assert sorted(len(list_reports(node)) for node in fleet.nodes) == [0, 0, 0, 10]

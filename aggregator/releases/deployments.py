@@ -1,7 +1,8 @@
 """Where the releases of a service have announced themselves, and whether they still run.
 
 A check without an environment does not say which deploy it means, and a release that runs in staging must not hide a
-canary that has died in production. So the release is expected in every environment that the deploy may concern.
+canary that has died in production. So the release is expected in production. If no environment has such a name, it is
+expected in every environment that the deploy may concern.
 """
 
 from collections.abc import Iterator, Sequence
@@ -41,6 +42,15 @@ class Deployment(NamedTuple):
             return RunState.INTERMITTENT
         return RunState.STOPPED
 
+    def is_in_use(self, now: float) -> bool:
+        """Outside production, a brief run that has ended was probably a test or a one-off command."""
+        run = self.started.run
+        if run.last_seen < now - IN_USE:
+            return False
+        return (
+            _is_production(self.runs.environment) or self.started.is_running(now) or not run.brief_runs
+        )
+
     def is_superseded(self, now: float) -> bool:
         """Whether a newer release runs in its environment."""
         newer = (each for each in self.runs.releases if each.first_start > self.started.first_start)
@@ -63,11 +73,11 @@ class Deployments:
         self.everywhere = sorted(every, key=lambda each: each.started.first_start)
         self._selected = [each for each in self.everywhere if environment in ("", each.runs.environment)]
         self._by_key: dict[str, list[Deployment]] = {}
-        for each in self._selected:
+        for each in sorted(self._selected, key=lambda each: _is_production(each.runs.environment)):
             self._by_key.setdefault(read_release(each.started.name).key, []).append(each)
 
     def find(self, release: Release) -> list[Deployment]:
-        """The deployments of a release, in the order of their first starts."""
+        """The deployments of a release, in the order of their first starts, but with production last."""
         return self._by_key.get(release.key, [])
 
     def find_last_seen(self, release: Release) -> float:
@@ -122,15 +132,19 @@ class Deployments:
         *earlier, latest = own
         expected -= {each.runs.environment for each in earlier if each.is_superseded(self._now)}
         expected.add(latest.runs.environment)
+        expected = set(filter(_is_production, expected)) or expected
         return {
             name: self._combine([each for each in own if each.runs.environment == name], waited)
             for name in sorted(expected)
         }
 
     def _list_in_use(self, deployments: Sequence[Deployment]) -> set[str]:
-        start = self._now - IN_USE
-        return {each.runs.environment for each in deployments if each.started.run.last_seen >= start}
+        return {each.runs.environment for each in deployments if each.is_in_use(self._now)}
 
     def _combine(self, deployments: Sequence[Deployment], waited: float = 0.0) -> RunState:
         states = {each.read_state(self._now, waited) for each in deployments}
         return next((each for each in RunState if each in states), RunState.UNKNOWN)
+
+
+def _is_production(environment: str) -> bool:
+    return environment.casefold().startswith("prod")

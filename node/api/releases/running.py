@@ -1,10 +1,11 @@
 """The signs that a release does not run steadily. They are doubts with `--expect-running`, and otherwise warnings."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from aggregator.issues.life.release_order import Release
 from aggregator.releases.deployments import RunState
 from aggregator.releases.groups import Changes, ReleaseReview
+from aggregator.text import join_with_and
 from node.api.schemas.releases import ReleaseFilter
 from node.api.words.answers import NAME
 from node.api.words.releases import name_version
@@ -21,7 +22,6 @@ _REQUIREMENTS = (
     "and version 0.16.0 or later of the library and the nodes. "
     "If the program uses an SDK, set AGGREGATOR_RELEASE and start it with `aggregator exec --service NAME`."
 )
-_SEVERAL = "The service has several environments. To check only one, pass --environment."
 
 
 def list_run_problems(
@@ -56,15 +56,30 @@ def list_run_problems(
 def _explain_states(review: ReleaseReview, release: Release, wanted: ReleaseFilter) -> list[str]:
     baseline = review.find_baseline(release)
     against = review.orders[release.service].find(baseline.name) if baseline.is_named else None
-    states = review.deployments_of(release.service).read_expected_states(release, against, wanted.waited)
+    deployments = review.deployments_of(release.service)
+    states = deployments.read_expected_states(release, against, wanted.waited)
     if not states:
+        known = {each.runs.environment for each in deployments.everywhere}
+        if known and wanted.environment and wanted.environment not in known:
+            return [
+                f"The service has not announced a start in {wanted.environment}, only in {_join(known)}."
+            ]
         return [_explain_absence(release.name, release.service, wanted)]
     problems = [
         _format_problem(state, release.name, release.service, environment)
         for environment, state in states.items()
         if state is not RunState.RUNNING
     ]
-    return [" ".join([*problems, _SEVERAL])] if problems and len(states) > 1 else problems
+    environments = {*states, *(each.runs.environment for each in deployments.find(release))}
+    if problems and len(environments) > 1:
+        problems.append(
+            f"The service has run in {_join(environments)}. To choose one, pass --environment."
+        )
+    return [" ".join(problems)] if problems else []
+
+
+def _join(environments: Iterable[str]) -> str:
+    return join_with_and([each or "an unnamed environment" for each in sorted(environments)])
 
 
 def _explain_absence(name: str, service: str, wanted: ReleaseFilter) -> str:

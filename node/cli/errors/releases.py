@@ -211,9 +211,10 @@ def _format_verdict(found: ReleaseVerdict, service: str) -> str:
         row = each.summary
         verdict = "Failed: " if each.has_failed else "" if found.doubts else "Passed: "
         baseline = words.describe_baseline(row.baseline, row.service)
-        parts.append(
-            _fill(f"{verdict}{words.name_release(row)} has {words.describe_verdict(each)}. {baseline}")
-        )
+        text = f"{verdict}{words.name_release(row)} has {words.describe_verdict(each)}. {baseline}"
+        if found.passed and row.running_in:
+            text += f" It is {words.describe_state(row)}."
+        parts.append(_fill(text))
         parts += _format_service(each)
     return "\n\n".join(parts + _list_notes(found))
 

@@ -98,9 +98,9 @@ async def test_staging_hides_no_dead_canary_and_may_move_on(shop):
 
 
 async def test_the_named_baseline_shows_that_a_hotfix_does_not_concern_staging(shop):
-    await shop.run(A, **PRODUCTION)
+    await shop.run(A, environment="live")
     await shop.run(B, **STAGING)
-    await shop.run(C, **PRODUCTION)
+    await shop.run(C, environment="live")
     assert "pass --environment" in await why_not(shop, C)
     assert not await why_not(shop, C, against=A)
 
@@ -208,3 +208,24 @@ async def test_an_announcement_does_not_hide_the_errors_of_another_spelling(shop
     assert not await why_not(shop, announced, against="2.4.0")
     await shop.fail(reported, 2)
     assert (await shop.judge(announced)).passed is False
+
+
+@pytest.mark.parametrize(
+    ("main", "other", "seconds"), [("production", "staging", HOUR), ("prod", "", 2), ("", "test", 2)]
+)
+@pytest.mark.parametrize("releases", [(A,), (A, B)])
+async def test_runs_in_a_minor_environment_do_not_stop_a_healthy_canary(
+    shop, main, other, seconds, releases
+):
+    await shop.run(A, environment=main)
+    for release in releases:
+        await shop.run(release, environment=other, machine="other")
+        await shop.wait(seconds)
+    await shop.run("", environment=other, machine="other")
+    await shop.run(B, environment=main)
+    assert not await why_not(shop, B, against=A)
+
+
+async def test_a_mistyped_environment_is_answered_with_the_known_ones(shop):
+    await shop.run(A, **PRODUCTION)
+    assert "in prod, only in production." in await why_not(shop, A, environment="prod")

@@ -49,6 +49,7 @@ def choose_baseline(
     later = {each.key for each in (checked, *order.releases[end:])}
     if deployments and own:
         later |= _list_unshipped(read_release(name).key, own[-1].runs, deployments.everywhere)
+        later |= _list_rolled_back(read_release(name).key, own[-1].runs)
     return Baseline(name, frozenset(later), is_named=named is not None)
 
 
@@ -75,6 +76,20 @@ def _list_unshipped(baseline: str, runs: ServiceRuns, everywhere: Sequence[Deplo
     recorded_since = runs.releases[0].first_start  # Any release may have run here before this time.
     recent = (each.started for each in everywhere if each.started.run.last_seen >= recorded_since)
     return {read_release(each.name).key for each in recent} - shipped
+
+
+def _list_rolled_back(baseline: str, runs: ServiceRuns) -> set[str]:
+    """The keys of the short-lived releases that the baseline does not descend from, such as a canary before a hotfix."""
+    started = next((each for each in runs.releases if read_release(each.name).key == baseline), None)
+    if started is None:
+        return set()
+    lineage = {started.name, *Deployment(started, runs).list_replaced()}
+    return {
+        read_release(each.name).key
+        for each in runs.releases
+        if each.name not in lineage and each.replaces in lineage
+        if each.run.last_seen - each.first_start < SHORT_LIVED and not each.is_running(runs.last_seen)
+    } - {baseline}
 
 
 def _place_named(against: str, checked: Release, order: ReleaseOrder) -> tuple[str, int] | None:

@@ -229,3 +229,15 @@ async def test_runs_in_a_minor_environment_do_not_stop_a_healthy_canary(
 async def test_a_mistyped_environment_is_answered_with_the_known_ones(shop):
     await shop.run(A, **PRODUCTION)
     assert "in prod, only in production." in await why_not(shop, A, environment="prod")
+
+
+@pytest.mark.parametrize("against", ["", C])
+async def test_a_hotfix_does_not_make_the_bug_of_a_rolled_back_commit_known(shop, against):
+    await shop.run(A)
+    await shop.fail(A, 1)
+    await shop.run(B)
+    await shop.fail(B, 2)
+    for release in (A, C, D):
+        await shop.run(release)
+    await shop.fail(D, 1, 2)
+    assert await shop.groups(D, against=against) == {"new": [2], "known": [1]}

@@ -28,7 +28,7 @@ from node.api.refusals import BadRequestError
 from node.api.releases.doubts import doubt_overflow, doubt_spelling, list_doubts
 from node.api.releases.readiness import why_not_ready
 from node.api.releases.returns import record_returns
-from node.api.releases.running import list_run_problems
+from node.api.releases.running import explain_strays, list_run_problems
 from node.api.releases.waiting import doubt_lost_nodes, list_errors_elsewhere, list_reachable_nodes
 from node.api.releases.warnings import (
     YOUNG,
@@ -109,12 +109,13 @@ class ReleaseQueries(ErrorQueries):
         ]
         doubts = self._list_doubts(review, name, found, wanted)
         warnings = self._list_warnings(review, wanted, changes)
-        if wanted.expect_running:
-            doubts += list_run_problems(review, name, service, changes, wanted)
-        elif wanted.brief:
-            warnings += list_run_problems(review, name, service, changes, wanted)
         watched = review.entries if wanted.waited else ()
         elsewhere = await run_in_slices(list_errors_elsewhere(watched, changes, began, self._known))
+        problems = list_run_problems(review, name, service, changes, wanted)
+        if wanted.expect_running:
+            doubts += [*problems, *explain_strays(name, elsewhere)]
+        elif wanted.brief:
+            warnings += problems
         has_failed = any(each.has_failed for each in found)
         baselines = {each.summary.baseline for each in found} or {
             self._guess_baseline(orders, name, wanted)

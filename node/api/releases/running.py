@@ -2,11 +2,12 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from aggregator.counts.release_names import is_same_release
 from aggregator.issues.life.release_order import Release
 from aggregator.releases.deployments import RunState
 from aggregator.releases.groups import Changes, ReleaseReview
 from aggregator.text import join_with_and
-from node.api.schemas.releases import ReleaseFilter
+from node.api.schemas.releases import ErrorElsewhere, ReleaseFilter
 from node.api.words.answers import NAME
 from node.api.words.releases import name_version
 
@@ -20,7 +21,8 @@ _REQUIREMENTS = (
     "It may have failed to start, or a name may differ from what the program reports. "
     "--expect-running needs a program that calls `aggregator.install()` and can write to its node's spool, "
     "and version 0.16.0 or later of the library and the nodes. "
-    "If the program uses an SDK, set AGGREGATOR_RELEASE and start it with `aggregator exec --service NAME`."
+    "If the program uses an SDK, start it with `aggregator exec`, and set AGGREGATOR_SERVICE, "
+    "AGGREGATOR_RELEASE and AGGREGATOR_ENVIRONMENT to the names that the SDK reports."
 )
 
 
@@ -51,6 +53,16 @@ def list_run_problems(
             problems += _explain_states(review, release, wanted)
         problems += _explain_crash(found, wanted.min_count)
     return problems
+
+
+def explain_strays(name: str, elsewhere: Iterable[ErrorElsewhere]) -> list[str]:
+    """`exec` may announce a service that the SDK of its program does not report, so the errors would go unnoticed."""
+    return [
+        f"The new error {each.name[:NAME]} has this release but no service, so it may come from this program. "
+        "Let the SDK name the service. A Sentry SDK does so with the release SERVICE@VERSION."
+        for each in elsewhere
+        if not each.services and is_same_release(name, each.first_release)
+    ][:1]
 
 
 def _explain_states(review: ReleaseReview, release: Release, wanted: ReleaseFilter) -> list[str]:

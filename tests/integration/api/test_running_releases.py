@@ -241,3 +241,12 @@ async def test_a_hotfix_does_not_make_the_bug_of_a_rolled_back_commit_known(shop
         await shop.run(release)
     await shop.fail(D, 1, 2)
     assert await shop.groups(D, against=against) == {"new": [2], "known": [1]}
+
+
+async def test_a_new_error_of_the_release_without_a_service_withholds_the_verdict(shop):
+    await shop.run(A)
+    await shop.fail(A, 1, service="mail")
+    await shop.fail(B, 2, service="")
+    assert not await why_not(shop, A, service="shop", waited=60)
+    await shop.fail(A, 3, service="")
+    assert "has this release but no service" in await why_not(shop, A, service="shop", waited=60)

@@ -79,7 +79,7 @@ def _list_unshipped(baseline: str, runs: ServiceRuns, everywhere: Sequence[Deplo
 
 
 def _list_rolled_back(baseline: str, runs: ServiceRuns) -> set[str]:
-    """The keys of the short-lived releases that the baseline does not descend from, such as a canary before a hotfix."""
+    """The keys of short-lived releases that the baseline does not descend from, such as a canary before a hotfix."""
     started = next((each for each in runs.releases if read_release(each.name).key == baseline), None)
     if started is None:
         return set()

@@ -242,7 +242,7 @@ BAD = {
     ),
 }  # fmt: skip
 
-# No baseline helps here, because a release before it has had the bug.
+# Only announcements help here, because a release before the baseline has had the bug.
 UNNOTICED = {
     "a bug is reverted and lands again": History(
         [*runs(A, OLD), *stop_and_roll_back(B, A), *runs(C, OLD), fail(D, BUG)], D, C, PASSES
@@ -268,5 +268,7 @@ async def test_the_verdict_on_a_deploy_history(tmp_path, name, announces):
         )
         assert found.services
         verdicts.append({True: PASSES, False: FAILS, None: NO_VERDICT}[found.passed])
+    if announces and name in UNNOTICED:
+        history = history._replace(verdict=FAILS)
     by_default = history.if_announced if announces else history.by_default
     assert verdicts == [history.verdict, by_default or history.verdict]

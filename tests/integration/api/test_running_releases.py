@@ -99,6 +99,7 @@ async def test_staging_hides_no_dead_canary_and_may_move_on(shop):
 
 async def test_the_named_baseline_shows_that_a_hotfix_does_not_concern_staging(shop):
     await shop.run(A, environment="live")
+    await shop.wait(HOUR)
     await shop.run(B, **STAGING)
     await shop.run(C, environment="live")
     assert "pass --environment" in await why_not(shop, C)

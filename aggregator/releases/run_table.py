@@ -1,6 +1,6 @@
 """A full node's working copy of the decisions `runs`. It takes reports at once, and is written in batches.
 
-Of two concurrent decisions, one replaces the other. So a node joins each arriving decision with its own recent
+If two nodes write at once, one decision replaces the other. So a node joins each arriving decision with its own
 changes, and writes again if the decision lacks one of them.
 """
 

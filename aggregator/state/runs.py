@@ -1,4 +1,4 @@
-"""What the fleet shares about the releases that run. Any full node writes it. Times are Unix seconds.
+"""The shared record of the releases that run. Any full node writes it. Times are Unix seconds.
 
 A *run* is a period in which a machine has a process of a release without a gap. The fleet keeps no list of machines.
 Instead, each release has the latest run of one machine, its *witness*. `releases/witnesses.py` chooses that machine.
@@ -36,7 +36,7 @@ ListPrograms = Callable[[], Awaitable[list[Program]]]
 
 
 class RunReport(msgspec.Struct, frozen=True, array_like=True):
-    """What one machine says about one release."""
+    """One machine's report about one release."""
 
     service: Name
     environment: Name
@@ -58,7 +58,7 @@ class RunReport(msgspec.Struct, frozen=True, array_like=True):
 
 
 class WitnessedRun(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """The last report of a witness. Of two versions, the greater one wins."""
+    """The last report of a witness. If two versions meet, the greater one wins."""
 
     last_seen: Seconds
     since: Seconds

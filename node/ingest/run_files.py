@@ -82,9 +82,8 @@ class RunFiles:
         """Also delete the file if it has expired. Raises `OSError`."""
         fd = os.open(path, READ_FLAGS)
         try:
-            is_running = is_locked(
-                fd
-            )  # This comes first, because a program sets the time before it locks.
+            # The lock is checked first, because a program sets the time before it locks.
+            is_running = is_locked(fd)
             status = os.fstat(fd)
             content = os.read(fd, FILE_BYTES) if _has_one_author(status) else b""
         finally:

@@ -1,4 +1,4 @@
-"""What the record of running releases says about an issue. Services that announce nothing have no such record."""
+"""Applies the record of running releases to an issue. Services that announce nothing have no such record."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

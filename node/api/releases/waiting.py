@@ -1,4 +1,4 @@
-"""What has happened around a release while `releases check --wait` watched it.
+"""The events around a release while `releases check --wait` watched it.
 
 The node remembers nothing about a wait, because it may restart meanwhile. Instead, each request says how long the
 command has waited, and which full nodes were reachable at first.

@@ -56,4 +56,5 @@ if __name__ == "__main__":
         folder = stack.enter_context(tempfile.TemporaryDirectory())
         invitation = Machine(Path(folder, "full"), stack).found().invite("--light")
         plain = {"AGGREGATOR_SOCKET": f"{folder}/absent.sock", "AGGREGATOR_SPOOL": f"{folder}/spool"}
+        plain |= {"AGGREGATOR_SERVICE": "trainer", "AGGREGATOR_RELEASE": "1.4.2"}
         compare(plain, plain | {"AGGREGATOR_INVITATION": invitation})

@@ -79,6 +79,7 @@ STATUS_KEYS = {
     "offline",
     "stopped",
     "listed",
+    "programs",
 }
 COMMON = {"help", "config", "socket", "as_json", "watch"}  # options that no function receives
 READING = ("status", "errors", "bundles", "issues", "stats")

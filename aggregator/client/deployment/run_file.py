@@ -21,6 +21,8 @@ from aggregator.client.deployment.mapping import CAN_MAP, map_file, unmap_file
 from aggregator.client.settings import BLANKS, Settings, spool_directory
 from aggregator.client.spool import RUN_SUFFIX, let_node_read, lock_file
 from aggregator.redact import redact_text
+from aggregator.redact.assignments import may_name_secret
+from aggregator.redact.shapes import find_shapes, hide_shapes
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 KEPT_FILES = 128  # An account with more files removes old ones, because older nodes never do.
@@ -28,7 +30,7 @@ _DAY = 86_400
 READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 _WRITE_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
 _FLOCK = struct.Struct("hhqqi4x")  # The first field of `struct flock` is the kind of lock.
-_SEPARATORS = str.maketrans("-_+@/:", "......")
+_WITHOUT_JOINERS = str.maketrans("", "", "-_.")
 
 
 class RunLock:
@@ -101,15 +103,13 @@ def _describe_program(settings: Settings) -> bytes:
 
 
 def _redact_name(name: str) -> str:
-    """The first redaction takes 3 ms, so plain words and commits skip it. The node redacts every name again."""
-    if ":" in name and "@" in name:  # An address may contain a password.
-        return redact_text(name)
-    for word in name.translate(_SEPARATORS).split("."):
-        is_plain = word.isalnum() if len(word) <= 15 else word.isalpha() and word.islower()
-        is_commit = len(word) == 40 and not word.strip("0123456789abcdef")
-        if word and not is_plain and not is_commit:
-            return redact_text(name)
-    return name
+    """The first `redact_text` takes 3 ms, so a single word gets only the rules that can apply to it."""
+    lowered = name.lower()
+    is_word = name.isprintable() and not any(mark in name for mark in " '\"")
+    may_assign = may_name_secret(lowered) and not name.translate(_WITHOUT_JOINERS).isalnum()
+    if is_word and not may_assign and hide_shapes(name, find_shapes(lowered)) == name:
+        return name
+    return redact_text(name)
 
 
 def _hold_file(path: str, content: bytes) -> int:

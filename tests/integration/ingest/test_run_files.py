@@ -51,6 +51,14 @@ async def test_names_are_counted_names_and_the_file_has_no_secret(tmp_path, read
     assert b"hunter2" not in next(tmp_path.iterdir()).read_bytes()
 
 
+@pytest.mark.parametrize(
+    "name", ["token:hunter2", "password=hunter2", "xoxb-1234567890-hunter2abcde", "mysql -phunter2"]
+)
+def test_a_secret_of_short_words_is_not_written(tmp_path, announce, name):
+    announce(release=name)
+    assert b"hunter2" not in next(tmp_path.iterdir()).read_bytes()
+
+
 async def test_ended_program_is_listed_for_a_day_even_after_a_restart(tmp_path, clock, reader, announce):
     lock = announce()
     clock.time += 40 * DAY

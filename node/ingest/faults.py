@@ -72,6 +72,7 @@ class FaultWatch:
         self._refused: dict[FaultKind, FaultEvidence] = {}
         self.retry_at = math.inf
         self._reported: dict[FaultKind, int] = {}  # the window of the last report
+        self._full_disk_time = 0.0  # the time in the last report of a full disk, in Unix seconds
         self._active: dict[FaultKind, ActiveFault] = {}
         self._cleared = 0.0  # Unix seconds
         self._loading, self._is_loaded = trio.Lock(), False
@@ -104,6 +105,10 @@ class FaultWatch:
 
     def notice(self, kind: FaultKind, error: Seen, at: float, frame: memoryview, json: bool) -> None:
         """Examine a record that has the wording of a fault. It occurred `at` these Unix seconds."""
+        if (
+            kind is not FaultKind.FULL_DISK and at <= self._cleared
+        ):  # The machine was repaired since then.
+            return
         ran_on = read_ran_on(frame, json)
         if ran_on and self._here.is_other_machine(ran_on.host, ran_on.boot):
             return
@@ -145,10 +150,22 @@ class FaultWatch:
             # A fault that begins again after a repair is reported at once, so that its issue reopens.
             # A disk may fill up and gain room many times in one window.
             has_begun = self._activate(evidence) and evidence.kind is not FaultKind.FULL_DISK
-            if has_begun or not self._is_reported(evidence.kind, window):
+            is_due = has_begun or not self._is_reported(evidence.kind, window)
+            if is_due:
                 self._reported[evidence.kind] = window
                 records.append(make_fault_record(self.machine, evidence))
+            if evidence.kind is FaultKind.FULL_DISK:
+                records += self._extend_full_disk(evidence, is_due)
         return records
+
+    def _extend_full_disk(self, evidence: FaultEvidence, is_just_reported: bool) -> list[ErrorRecord]:
+        """A spool may deliver hours of evidence at once, and a hold must know when that evidence ended."""
+        if is_just_reported or not self._full_disk_time:
+            self._full_disk_time = evidence.first
+        if evidence.last - self._full_disk_time < self._counts.window:
+            return []
+        self._full_disk_time = evidence.last
+        return [make_fault_record(self.machine, evidence._replace(first=evidence.last))]
 
     def _is_reported(self, kind: FaultKind, window: int) -> bool:
         """The counts know the reports from before a restart, but not a report that went into the overflow."""

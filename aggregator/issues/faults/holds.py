@@ -58,7 +58,7 @@ class _Stretch(NamedTuple):
 
 
 class _FaultyPeriod(NamedTuple):
-    """The time from a fault until its issue was closed, or until a day after its last evidence."""
+    """The time from a fault until its issue was closed, or until its last evidence is too old."""
 
     fault: str  # signature
     began: float
@@ -102,7 +102,9 @@ def find_explaining_faults(
     periods: dict[str, list[_FaultyPeriod]] = {name: [] for name in names.values()}
     for name in periods:
         for fault in _find_faults(name, known):
-            periods[name] += yield from _find_periods(fault, known, policy, judge, any(repositories))
+            found = yield from _find_periods(fault, known, policy, judge, any(repositories))
+            is_full_disk = fault == sign_fault(name, FaultKind.FULL_DISK)
+            periods[name] += _limit_to_evidence(found, fault, known) if is_full_disk else found
     explaining: list[list[_FaultyPeriod]] = []
     for stretch in episode:
         machines = {names[node] for node in stretch.nodes}
@@ -181,11 +183,11 @@ def _read_stretches(signature: str, known: Knowledge) -> list[_Stretch]:
     return stretches
 
 
-def _split_episodes(stretches: Iterable[_Stretch]) -> list[list[_Stretch]]:
+def _split_episodes(stretches: Iterable[_Stretch], pause: float = DAY) -> list[list[_Stretch]]:
     episodes: list[list[_Stretch]] = []
     last = -math.inf
     for stretch in sorted(stretches, key=lambda each: each.first):
-        if stretch.first - last > DAY:
+        if stretch.first - last > pause:
             episodes.append([])
         episodes[-1].append(stretch)
         last = max(last, stretch.last)
@@ -257,6 +259,21 @@ def _cut_periods(
         _FaultyPeriod(fault, max(episode[0].first, opened), min(_find_end(episode), closed))
         for episode in _split_episodes(inside)
     ]
+
+
+def _limit_to_evidence(
+    periods: Sequence[_FaultyPeriod], fault: str, known: Knowledge
+) -> list[_FaultyPeriod]:
+    """Keep only the 30 minutes after each piece of evidence, because a full disk often recovers by itself."""
+    limited: list[_FaultyPeriod] = []
+    for episode in _split_episodes(_read_stretches(fault, known), pause=AFTER):
+        began, ended = episode[0].first, max(each.last for each in episode) + AFTER
+        limited += (
+            _FaultyPeriod(fault, max(began, each.began), min(ended, each.ended))
+            for each in periods
+            if began <= each.ended and each.began <= ended
+        )
+    return limited
 
 
 def _is_attended(verdict: _Verdict, progress: Progress, needs_repository: bool) -> bool:

@@ -138,6 +138,13 @@ async def test_clear_ends_a_fault_until_there_is_new_evidence(tmp_path):
         assert (await list_kinds(node), count_faults(node)) == ([FaultKind.GPU], {GPU_FAULT: 2})
 
 
+async def test_evidence_from_before_a_repair_reports_no_fault(tmp_path):
+    async with running(tmp_path) as node:
+        await node.ingest.batcher.faults.clear()
+        await report(node, ECC | {"time": node.clock.time - 5})
+        assert (await list_kinds(node), count_faults(node)) == ([], {})
+
+
 async def test_spooled_evidence_from_before_the_boot_is_reported_but_fails_no_check(tmp_path):
     async with running(tmp_path) as node:
         booted = node.clock.time - time.clock_gettime(time.CLOCK_BOOTTIME)
@@ -239,3 +246,13 @@ async def test_a_record_is_no_evidence_if_both_its_boot_and_its_host_differ(tmp_
         assert (count_faults(node), sum(node.counts().values())) == ({}, 2)
         await report(node, ECC | {"ran_on": ran_on})
         assert count_faults(node) == {GPU_FAULT: 1}
+
+
+async def test_spooled_evidence_tells_the_fleet_how_long_the_disk_was_full(tmp_path, machine):
+    machine.disk = 100
+    async with running(tmp_path) as node:
+        first, last = node.clock.time - 3 * 3_600, node.clock.time - 60
+        for moment in (first, first + 1, last, last + 1):
+            await report(node, NO_SPACE | {"time": moment})
+        total = finish(node.counting.ledger.total(node.counting.ledger.faults))
+        assert (total.count, int(total.first), int(total.last)) == (2, int(first), int(last))

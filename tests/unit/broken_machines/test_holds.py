@@ -327,3 +327,27 @@ def test_a_new_error_is_announced_when_its_hold_ends(fleet, symptom):
     fleet.desk.rule("mute", fault, {"until": "forever"})
     assert finish(held.take([], policy, 1.0 + LOOK)) == [other]
     assert finish(held.take([], policy, 2.0 + 2 * LOOK)) == []
+
+
+@pytest.mark.parametrize(
+    ("evidence", "occurrences", "is_held"),
+    [
+        ([0], [1, 29], True),
+        ([0], [1, 31], False),
+        ([0, 20, 40, 60], [1, 35, 89], True),
+        ([0, 120], [1, 121], True),
+        ([0, 120], [1, 60, 121], False),
+    ],
+)
+def test_a_full_disk_explains_only_the_half_hour_after_its_evidence(
+    fleet, evidence, occurrences, is_held
+):
+    start = fleet.world.now
+    for minute in sorted(evidence + occurrences):
+        fleet.world.now = start + minute * MINUTE
+        if minute in evidence:
+            fleet.break_down("gpu-7", FaultKind.FULL_DISK)
+        else:
+            fleet.fail("gpu-7")
+    fleet.wait(2 * HOUR)
+    assert (BUG not in fleet.titles()) is is_held

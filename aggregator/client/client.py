@@ -47,6 +47,7 @@ from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
 from aggregator.client.shown import ShownExceptions, as_counted
 from aggregator.client.worker import Worker
+from aggregator.output.disk_space import suggests_full_disk
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -313,10 +314,7 @@ class Client:
 
 def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:
     """Measure at once if an error is about disk space, because the program may delete its file next."""
-    text = " ".join(messages)
-    # Go and Node.js write "no space left on device" in lower case. SQLite says "database or disk is full".
-    is_about_space = "o space left" in text or "ENOSPC" in text or "disk is full" in text
-    if is_about_space and not capture.is_foreign:
+    if not capture.is_foreign and suggests_full_disk(" ".join(messages)):
         with contextlib.suppress(Exception):  # The error matters more than the figure.
             capture.machine_facts = GAUGE.read_fresh_disk(time.monotonic())
 

@@ -18,6 +18,7 @@ record.
 import re
 from typing import NamedTuple
 
+from aggregator.output.disk_space import says_disk_is_full
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
@@ -49,7 +50,6 @@ NO_CONNECTION = re.compile(
     r"|(?:not|n't|failed to|unable to) (?:connect|establish|reach)|connect call failed|connecting to"
     r"|connection to server at|no route to host|unreach|econnreset|etimedout|dial tcp|read timed out"
 )
-_DISK_FULL = re.compile(r"no space left on device|enospc|disk (?:is )?full|not enough space on the disk")
 # These failures of a connection or host name often name no address, so their cause is an exception.
 _NO_ADDRESS = re.compile(
     r"gaierror|name or service not known|name resolution|enotfound|unknownhost|no such host|urlerror|timed out"
@@ -130,8 +130,9 @@ def is_external(words: str) -> bool:
     words = words.lower()
     if _MISTAKE.match(words):
         return False
-    forms = NO_CONNECTION, _NO_ADDRESS, _DISK_FULL
-    return words.startswith("no connection to ") or any(form.search(words) for form in forms)
+    if words.startswith("no connection to ") or says_disk_is_full(words):
+        return True
+    return bool(NO_CONNECTION.search(words) or _NO_ADDRESS.search(words))
 
 
 def _describe_failure(kind: str, message: str) -> str:
@@ -139,7 +140,7 @@ def _describe_failure(kind: str, message: str) -> str:
     words = f"{kind}: {message}".lower()
     if NO_CONNECTION.search(words) and (address := find_address(redact_text(message).lower())):
         return f"no connection to {address}"
-    return "disk full" if _DISK_FULL.search(words) else ""
+    return "disk full" if says_disk_is_full(words) else ""
 
 
 def find_address(message: str) -> str:

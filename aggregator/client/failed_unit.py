@@ -69,7 +69,7 @@ def report_unit(
     elif status:
         kind, message = describe(name, status, failure.logs, reason=failure.reason)
         trace = () if was_killed else choose_stack_trace([name], failure)
-        is_critical = status < 0 or was_killed
+        is_critical = status < 0 or was_killed or failure.is_abort
     else:  # for example, a command of ExecStartPre= failed
         kind, message = f"{name} failed", failure.reason or f"its result is {ending.result}"
         trace, is_critical = choose_stack_trace([name], failure), False

@@ -116,6 +116,8 @@ class FoldingReporter:
             "logs": self._excerpts.choose(finding),
             "is_foreign": True,
         }
+        if trace and trace.is_abort:
+            record["severity"] = "critical"
         if finding.is_kill:  # Only the service tells the kills of different jobs apart.
             job = service or self._client.settings.service
             record |= {"severity": "critical", "fingerprint": ("{{ default }}", job)}

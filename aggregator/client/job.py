@@ -155,7 +155,8 @@ def report_job(
     id = client.report(
         message,
         kind,
-        severity=severity or ("critical" if job.status < 0 or job.was_killed else None),
+        severity=severity
+        or ("critical" if job.status < 0 or job.was_killed or failure.is_abort else None),
         context={
             **describe_command(arguments),
             "exit_status": job.status,

@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from aggregator.output import dask
+from aggregator.output.kernel_faults import is_same_fault
 from aggregator.output.line_ends import trim_end
 from aggregator.output.log_line import LogLine, may_be_error, read_log_line
 from aggregator.output.noise import is_other, says_error
@@ -43,7 +44,7 @@ _LABEL = re.compile(
 )
 _UNCAUGHT = re.compile(
     r"^(?:Exception in thread |panic: |fatal error: |thread '|Unhandled [Ee]xception|Uncaught "
-    r"|Fatal Python error)|Fatal error: {1,2}Uncaught "
+    r"|Fatal Python error|terminate called after )|Fatal error: {1,2}Uncaught "
 )
 
 
@@ -142,7 +143,9 @@ class Gatherer:
             trace._replace(numbers=[places[number] for number in trace.numbers])
             for trace in find_traces([self._padded[index] for index in places], is_running=True)
             # Without frames, it is prose that begins with `at`.
-            if trace.raised.frames or trace.raised.type.endswith(("SyntaxError", "IndentationError"))
+            if trace.raised.frames
+            or trace.is_abort
+            or trace.raised.type.endswith(("SyntaxError", "IndentationError"))
         ]
         if any(trace.source for trace in traces):
             for source, numbered in split_sources(self._texts).items():
@@ -281,7 +284,7 @@ class Gatherer:
             elif (logged := self._read(index)) is not NO_LINE or is_other(text):
                 is_own = logged.process == first.process
                 foreign += not is_own
-                is_other_fault = logged.only_repeats and logged.message != first.message
+                is_other_fault = logged.only_repeats and not is_same_fault(first.message, logged.message)
                 if (is_other_fault or not logged.continues) and (is_own or foreign > FOREIGN_LINES):
                     return
             # Only where entries begin with a time, a line without one continues an entry.

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from aggregator.output import forms, vllm
+from aggregator.output import forms, launchers, vllm
 from aggregator.output.clue import FORM_CHARS, ROUTINE, Clue
 from aggregator.output.javascript import find_thrown
 from aggregator.output.log_line import read_log_line
@@ -23,7 +23,13 @@ from aggregator.output.noise import (
 from aggregator.output.ranking import Ranking, find_trace, rank_lines
 from aggregator.output.reason import ERROR, PLAIN, WARNING, Reason, is_own_sentence, weigh
 from aggregator.output.runners import describe_test
-from aggregator.output.traces import LATER_LINES, Trace, find_last_trace
+from aggregator.output.traces import (
+    LATER_LINES,
+    Trace,
+    find_engine_failure,
+    find_last_trace,
+    find_traces,
+)
 from aggregator.output.wrappers import remove_prefix
 
 OUTPUT_LINES = 200  # at the end of standard output, in which a line that is marked as an error counts
@@ -50,6 +56,10 @@ class Failure(NamedTuple):
     trace: Trace | None
     logs: list[str]
 
+    @property
+    def is_abort(self) -> bool:
+        return self.trace is not None and self.trace.is_abort
+
 
 def read_failure(errors: Sequence[str], output: Sequence[str] = ()) -> Failure:
     """`errors` and `output` are the last clean lines of standard error and standard output."""
@@ -72,11 +82,41 @@ def _read_ranked(ranking: Ranking, errors: Sequence[str], output: Sequence[str])
             earlier = read_failure(above[:first], output)
             if earlier.reason:
                 return earlier._replace(logs=[*earlier.logs, *lines[first:]])
-    if trace and vllm.is_consequence(trace.raised) and (death := vllm.find_death(errors)):
-        return Failure(death, None, list(errors))
+    if failure := _read_dead_engine(trace, errors, output) or _read_killed_rank(trace, errors, output):
+        return failure
     if trace:
-        return Failure(reason.text, trace, list(errors))
+        return Failure(_describe(trace) if trace.is_abort else reason.text, trace, list(errors))
     return _read_output(output, reason, errors)
+
+
+def _read_dead_engine(
+    trace: Trace | None, errors: Sequence[str], output: Sequence[str]
+) -> Failure | None:
+    """vLLM logs the cause to standard output, so standard error may have only the consequences."""
+    if not trace or not vllm.is_consequence(trace.raised):
+        return None
+    logged = find_traces([line.prefixed for line in rank_lines(output).lines], is_running=True)
+    if cause := find_engine_failure(logged):
+        return Failure(_describe(cause), cause, [*errors, *cause.lines])
+    death = vllm.find_death([*errors, *output])
+    return Failure(death, None, list(errors)) if death else None
+
+
+def _read_killed_rank(
+    trace: Trace | None, errors: Sequence[str], output: Sequence[str]
+) -> Failure | None:
+    """DeepSpeed's last line explains the failure, unless a rank has printed a reason of its own."""
+    lines = [*errors[-LATER_LINES:], *output[-LATER_LINES:]]
+    kill = next((text for line in lines if (text := launchers.describe_deepspeed_kill(line))), "")
+    if not kill or (trace and trace.is_abort and kill.endswith("SIGABRT")):
+        return None
+    if trace and not (trace.is_secondary or launchers.is_cut_off(trace.raised)):
+        return None
+    return Failure(kill, None, list(errors))
+
+
+def _describe(trace: Trace) -> str:
+    return ": ".join(filter(None, (trace.raised.type, trace.raised.message.partition("\n")[0])))
 
 
 def read_mixed(lines: Sequence[str]) -> Failure:
@@ -209,7 +249,7 @@ def _read_output(output: Sequence[str], said: Reason, errors: Sequence[str]) -> 
         return Failure(test, None, [*errors, *shown])
     if said.weight == ERROR:
         return Failure(said.text, None, list(errors))
-    if trace and trace.raised.frames:
+    if trace and (trace.raised.frames or trace.is_abort):
         return Failure(said.text or trace.raised.type, trace, [*errors, *trace.lines])
     # A command that explains itself on standard error is overruled only by its very last words.
     is_explained = said.weight == PLAIN

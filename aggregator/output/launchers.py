@@ -16,6 +16,7 @@ _SIGNALS = {
     "-9": "SIGKILL",
     "-11": "SIGSEGV",
 }
+_ARGUMENT = re.compile(r"'(?:[^']{0,999}/)?([^'/]{0,256})'")
 # An exception ends a process with status 1.
 _SILENT_END = re.compile(
     r"(?:killed by |with signal |<Signals\.)SIG(?!INT)|with (?:status|exit code) (?!1\b)\d"
@@ -27,7 +28,7 @@ _PEER_LEFT = re.compile(
 )
 _KILLED = re.compile(
     r"SIG(?:KILL|TERM)|\b(?:Killed|Terminated)\b|\bsignal:? (?:9|15)\b|(?:exitcode:|status|code) (?:-9|-15|137|143)\b"
-    r"|^Dist(?:Network|Store|Backend)Error|Command '(?:\[')?srun|DataLoader worker \(pid"
+    r"|^(?:c10::)?Dist(?:Network|Store|Backend)Error|Command '(?:\[')?srun|DataLoader worker \(pid"
 )
 
 
@@ -49,12 +50,26 @@ def has_lost_peer(raised: Raised) -> bool:
 
 def explains(launcher: Raised, raised: Raised) -> bool:
     """Whether a process ended without a stack trace, and `raised` only says that it no longer answers."""
-    is_cut_off = (
+    return is_cut_off(raised) and is_launcher(launcher) and bool(_SILENT_END.search(launcher.message))
+
+
+def is_cut_off(raised: Raised) -> bool:
+    """Whether an exception only says that another rank no longer answers."""
+    return bool(
         _PEER_LEFT.search(raised.message)
         or _TRANSPORT.search(raised.message)
         or raised.type in ("DistNetworkError", "DistStoreError")
     )
-    return bool(is_cut_off and is_launcher(launcher) and _SILENT_END.search(launcher.message))
+
+
+def describe_deepspeed_kill(line: str) -> str:
+    """Return `train.py was killed by SIGKILL`, as for torchrun, or an empty text if the line reports no kill."""
+    command, mark, code = line.rstrip().rpartition("] exits with return code = ")
+    if not mark or not (name := "SIGTERM" if code == "-15" else _SIGNALS.get(code)):
+        return ""
+    words = _ARGUMENT.findall(command)
+    script = next((each for each in words if not each.startswith(("python", "-"))), "a rank")
+    return f"{script} was killed by {name}"
 
 
 def summarise(raised: Raised) -> None:

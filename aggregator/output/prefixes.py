@@ -7,6 +7,7 @@ So the text before such a line is a prefix, and so is the same text with other n
 import re
 from collections.abc import Sequence
 
+from aggregator.output import cpp
 from aggregator.output.wrappers import remove_prefix as remove_prefix
 
 PREFIXES = 16  # different forms in one text
@@ -18,8 +19,9 @@ _KNOWN_LINE = re.compile(
     r"(?P<python>(?:  \+ Exception Group )?Traceback \(most recent call last\):$)|╭─{1,200} Traceback "
     r"|(?:    |\t)at \S(?=.{1,400}+(?<=[\d)\]{])$)|goroutine \d{1,18} \[|thread '[^']{0,99}' .{0,22}panicked at "
     r"|\tfrom \S{1,400}:in |(?:(?<=[:|)\]] )|(?<=>:))[^\s:]{1,255}\.rb:\d{1,9}:in [`'][^']{1,99}': "
-    r"|(?<=\d: )Fatal Python error: "
+    rf"|(?<=\d: )Fatal Python error: |(?<= )(?P<cpp>{cpp.START})"
 )
+_SECOND_LINES = ("  File ", "  | ", "> File ", f"  {cpp.WHAT}")
 _LABELLED_CRASH = re.compile(r" {0,9}\d{1,9}: Fatal Python error: ")  # under `srun --label`
 _NO_PREFIX = re.compile(
     r"^(?:E? [\s|+]*+$|[\s|+]*+$|.*(?:[\"'{]\s*+$|\\n|\\t))"
@@ -47,7 +49,7 @@ def _learn(lines: Sequence[str]) -> list[re.Pattern[str]]:
     tried: set[str] = set()
     for index, line in enumerate(lines):
         is_candidate = "at " in line or "Traceback " in line or "goroutine " in line or ":in " in line
-        if not (is_candidate or _LABELLED_CRASH.match(line)):
+        if not (is_candidate or cpp.START in line or _LABELLED_CRASH.match(line)):
             continue
         found = _KNOWN_LINE.search(line.rstrip(), 0, 3 * PREFIX_CHARS)
         prefix = line[: found.start()] if found else ""
@@ -63,7 +65,9 @@ def _learn(lines: Sequence[str]) -> list[re.Pattern[str]]:
             if (same := pattern.match(each))
         )
         # A logger puts its prefix only before the first line of a traceback.
-        if not found["python"] or any(rest.startswith(("  File ", "  | ", "> File ")) for rest in rests):
+        if not (found["python"] or found["cpp"]) or any(
+            rest.startswith(_SECOND_LINES) for rest in rests
+        ):
             prefixes.append(pattern)
         if len(prefixes) == PREFIXES or len(tried) == TRIES:
             break

@@ -9,7 +9,7 @@ the library gives it.
 import re
 
 from aggregator import limits
-from aggregator.output import faulthandler, ray
+from aggregator.output import cpp, faulthandler, ray
 from aggregator.output.noise import is_closing, is_other
 from aggregator.output.raised import (
     AT,
@@ -143,7 +143,8 @@ class _Chain:
         if self._worker_lines and ray.ends_message(self._lines, line):
             return True
         # The program has logged this exception and crashed later, unless the message quotes another program's crash.
-        if line.startswith(faulthandler.START) and not self._lines[-1].rstrip().endswith(":"):
+        is_crash = line.startswith((faulthandler.START, cpp.START))
+        if is_crash and not self._lines[-1].rstrip().endswith(":"):
             return True
         is_full = len(self._lines) == self._worker_lines + MESSAGE_LINES
         return is_full or is_other(line) or is_ignored(line)

@@ -9,7 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from aggregator.output import faulthandler
+from aggregator.output import cpp, faulthandler
 from aggregator.output.noise import is_other
 from aggregator.output.python import HEADERS, LINKS, is_ignored
 from aggregator.output.slurm import read_notice
@@ -102,7 +102,7 @@ class _Separation:
         for index, line in enumerate(lines):
             if line == HEADERS[0]:
                 self._headers += 1
-            elif is_other(line) or read_notice(line):
+            elif is_other(line) or read_notice(line) or cpp.START in line or cpp.WHAT in line:
                 self._others[index], self._last_log_line = [line], index
             elif line == _QUOTES:
                 self._close_quotes(index)

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from aggregator.output.entries import Gatherer, read_head
 from aggregator.output.finding import Finding as Finding
 from aggregator.output.kubelet import split_crash_loops
+from aggregator.output.launchers import describe_deepspeed_kill
 from aggregator.output.slurm_log import SlurmEndings
 from aggregator.output.supervisors import SupervisedFailures
 from aggregator.output.wrapped import RecentFailures, list_causes
@@ -103,7 +104,7 @@ class LogReader:
             finding = Finding(
                 number=self._numbers[indexes[0]],
                 last=max(self._numbers[index] for index in indexes),
-                message=message,
+                message=describe_deepspeed_kill(texts[start]) or message,
                 level=level,
                 trace=entry.trace,
                 logs=texts[max(0, start - LOG_LINES) : start] + own,

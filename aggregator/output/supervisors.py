@@ -32,6 +32,9 @@ _NCCL_STOPS = (
     r"|(?:failure|Exception \(either an error or timeout\)) detected by watchdog"
     r"|Some NCCL operations have failed|To avoid data inconsistency|Stack trace of the failed collective)"
 )
+_NCCL_REASON = (
+    r"(?:Watchdog caught collective operation timeout|[\w ]{1,40} thread terminated with exception)"
+)
 _VLLM_TIME = r"\d\d-\d\d [\d:.]{8,15} \[?(?:[\w./]{1,80}/)?"
 _VLLM = rf"(?:{_VLLM_TIME}\w{{1,60}}\.py:\d{{1,6}}\] )?"
 
@@ -56,8 +59,11 @@ _REPORTS = {
     ),
     "torchrun": (
         r"uncaught$",
+        # The watchdog logs its reason before it throws the C++ exception.
+        rf"(?P<early>)(?P<each>(?!{_LOST_PEER}){_NCCL_RANK}{_NCCL_REASON})",
         # An exception ends a rank with status 1. Any other end explains the lost connections.
-        r"(?P<final>ChildFailedError in \S{1,40}: \S{1,256} (?:was killed by |failed with status (?!1$)))",
+        r"(?P<final>ChildFailedError in \S{1,40}: \S{1,256} (?:was killed by |failed with status (?!1$))"
+        r"|\S{1,256} was killed by SIG\w{1,9}$)",  # DeepSpeed
         r"(?P<early>failed \(exitcode: (?!1\))-?\d{1,3}\) local_rank)",
         # A rank may close its connections before it prints its own exception.
         rf"(?P<early>)(?P<each>{_LOST_PEER})",
@@ -165,6 +171,8 @@ class SupervisedFailures:
 def _describe(finding: Finding) -> list[str]:
     """The first of these texts that is in the table counts."""
     trace = finding.trace
+    if trace and trace.is_abort:
+        return [f"Abort in C++: {trace.raised.message}", "uncaught"]
     if not trace or not (frames := trace.raised.frames):
         return [finding.message]
     if vllm.is_consequence(trace.raised):
@@ -192,6 +200,7 @@ def _belongs(report: _Report, failure: list[_Report]) -> bool:
         and not failure[-1].is_final
         and (
             all(each.rank != report.rank for each in failure)
+            or any(_aborts_after(report.finding, each.finding) for each in failure if not each.rank)
             or (report.may_repeat and any(each.rank < report.rank for each in failure))
             or (
                 report.may_repeat
@@ -201,6 +210,13 @@ def _belongs(report: _Report, failure: list[_Report]) -> bool:
         and len({each.process for each in (*failure, report)} - {""}) <= 1
         and any(is_one_program(each.finding.source, report.finding.source) for each in failure)
     )
+
+
+def _aborts_after(finding: Finding, earlier: Finding) -> bool:
+    """Whether PyTorch aborts a rank after a Python exception has ended one."""
+    if not (finding.trace and earlier.trace) or not finding.trace.is_abort or earlier.trace.is_abort:
+        return False
+    return finding.trace.raised.type.startswith("c10::") or "[rank" in earlier.source
 
 
 def _add_frames(finding: Finding, hung: Finding) -> Finding:

@@ -1,12 +1,13 @@
 """Finds the stack traces among the lines of a command, and chooses the one that says why it ended."""
 
 from collections.abc import Iterator, Sequence
-from itertools import groupby
+from itertools import groupby, takewhile
 from typing import NamedTuple
 
 from aggregator import limits
 from aggregator.output import (
     at_frames,
+    cpp,
     dotnet,
     faulthandler,
     go,
@@ -21,6 +22,7 @@ from aggregator.output import (
 )
 from aggregator.output.line_ends import split_lines, trim_end
 from aggregator.output.lines import TAIL_LINES, clean
+from aggregator.output.log_line import read_log_line
 from aggregator.output.noise import is_aftermath
 from aggregator.output.prefixes import Numbered, split_sources
 from aggregator.output.pretty import make_plain
@@ -29,6 +31,12 @@ from aggregator.output.raised import AT, BEFORE, Raised, Read
 LINES = 1_000  # of a stack trace in a record
 LATER_LINES = 10  # that may follow a stack trace, for example those of `make`
 LAUNCHER_LINES = 200  # that a launcher may print while it stops its other processes
+_CPP_LINES = 30  # The native stack that follows must not push the type and the message out of a record.
+_ENTRY_POINTS = (
+    "<module>",
+    "_run_module_as_main",
+    "_bootstrap",
+)  # A Python process begins in one of them.
 
 
 class Trace(NamedTuple):
@@ -40,6 +48,11 @@ class Trace(NamedTuple):
     later: (
         int  # lines of its process until the next stack trace or the end; only the first 400 are counted
     )
+
+    @property
+    def is_abort(self) -> bool:
+        """Whether this is an uncaught C++ exception, which has no frames."""
+        return self.lines[0].startswith(cpp.START)
 
 
 def find_traces(lines: Sequence[str], *, is_running: bool = False) -> list[Trace]:
@@ -70,9 +83,47 @@ def find_last_trace(lines: Sequence[str], *, is_running: bool = False) -> Trace 
     if not first:
         return None
     if any(vllm.is_consequence(trace.raised) for trace in last):
-        return next((trace for trace in reversed(found) if vllm.is_cause(trace.raised)), first)
+        return find_engine_failure(found) or first
+    first = _resolve_abort(sources, lines) or first
     later = (t for traces in sources.values() for t in traces if t.numbers[0] > first.numbers[0])
+    if first.is_abort:
+        later = (trace for trace in later if "SIGABRT" not in trace.raised.message)
     return next((t for t in later if launchers.explains(t.raised, first.raised)), first)
+
+
+def find_engine_failure(traces: Sequence[Trace]) -> Trace | None:
+    """Return the exception that has ended vLLM's engine."""
+    aborts = (trace for trace in traces if trace.is_abort)
+    return next((trace for trace in reversed(traces) if vllm.is_cause(trace.raised)), next(aborts, None))
+
+
+def _resolve_abort(sources: dict[str, list[Trace]], lines: Sequence[str]) -> Trace | None:
+    """If a C++ exception has ended a process, return the first exception that has ended any process."""
+    is_launched = any(launchers.is_launcher(traces[-1].raised) for traces in sources.values())
+    limit = LAUNCHER_LINES if is_launched else LATER_LINES
+    endings = [
+        trace
+        for traces in sources.values()
+        for trace in takewhile(lambda each: each.later <= limit, reversed(traces))
+        if trace.is_abort or _has_ended_python(trace, lines)
+    ]
+    endings.sort(key=lambda trace: (launchers.has_lost_peer(trace.raised), trace.numbers[0]))
+    if not any(trace.is_abort for trace in endings):
+        return None
+    if is_launched or len(sources) > 1 or launchers.has_lost_peer(endings[-1].raised):
+        return endings[0]
+    # A script runs its programs in turn, so the last one counts. But Python may abort while it shuts down.
+    earlier = [trace for trace in endings[-2:-1] if not trace.is_abort and not trace.later]
+    return earlier[0] if earlier and endings[-1].is_abort else None
+
+
+def _has_ended_python(trace: Trace, lines: Sequence[str]) -> bool:
+    frames, start = trace.raised.frames, trace.numbers[0]
+    if trace.is_secondary or trace.raised.type == "FatalError":
+        return False
+    above = read_log_line(lines[start - 1]) if start and "[rank" not in trace.source else None
+    is_logged = above is not None and above.level != "info"
+    return bool(frames) and frames[0].function in _ENTRY_POINTS and not is_logged
 
 
 def read_text(text: str) -> Raised | None:
@@ -135,7 +186,8 @@ def _read_source(source: str, numbered: Numbered, is_running: bool) -> Iterator[
         is_secondary = is_ignored or rust.is_echo(raised) or launchers.is_launcher(raised)
         launchers.summarise(raised)
         numbers = [number for number, _ in numbered[start:end]]
-        yield Trace(raised, lines[start:end], numbers, source, is_secondary, later)
+        trace = Trace(raised, lines[start:end], numbers, source, is_secondary, later)
+        yield trace._replace(lines=trace.lines[:_CPP_LINES]) if trace.is_abort else trace
 
 
 def _scan(lines: list[str], is_running: bool) -> Iterator[tuple[Raised, int, int, int]]:
@@ -179,6 +231,8 @@ def _scan(lines: list[str], is_running: bool) -> Iterator[tuple[Raised, int, int
 
 def _read_other(lines: list[str], start: int, is_running: bool) -> Read:
     line = lines[start]
+    if cpp.is_start(line):
+        return cpp.read_cpp(lines, start)
     if go.is_start(line):
         return go.read_go(lines, start)
     if rust.is_start(line):

@@ -9,7 +9,14 @@ DEAD_ENGINE = ("EngineDeadError", "MQEngineDeadError", "AsyncEngineDeadError")
 DEATH = re.compile(r"(?:Worker|Engine core) proc \S{1,60} died unexpectedly")
 
 # An exception that reaches one of these functions ends the engine.
-_LOOPS = ("run_engine_core", "run_engine_loop", "run_mp_engine", "worker_busy_loop", "worker_main")
+_LOOPS = (
+    "run_engine_core",
+    "run_engine_loop",
+    "run_mp_engine",
+    "worker_busy_loop",
+    "worker_main",
+    "_execute_worker_rpc",
+)
 # With these messages, one process of vLLM says that another one has failed.
 _RELAYED = (
     "Worker failed with error ",

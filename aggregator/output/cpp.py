@@ -1,0 +1,91 @@
+"""Reads the type and the message that a C++ program prints for an uncaught exception before it aborts.
+
+The C++ library writes these two lines in six pieces. If several ranks abort together, their pieces are mixed, as in
+`instance of 'c10::Errorc10::Error'`.
+"""
+
+import re
+
+from aggregator.output import faulthandler
+from aggregator.output.noise import is_other
+from aggregator.output.raised import BEFORE, Raised, Read
+
+START = "terminate called after throwing an instance of '"
+WHAT = "what():"
+# PyTorch puts the rank and its watchdog before the reason.
+_WATCHDOG = r"(?:\[(?:PG|Rank) [^\]]{1,99}+\] {0,2}|[\w ]{1,40} thread terminated with exception: )"
+
+_GAP_LINES = 6  # So many unknown lines may stand before a line of `_DETAIL`.
+_ABORTED = f"{faulthandler.START}Aborted"
+_WATCHDOG_PREFIX = re.compile(f"^{_WATCHDOG}{{1,4}}")
+_HEAD = re.compile(rf"^{START}([^']{{1,999}})'$")
+_PIECE = re.compile(rf"{START}|terminate called recursively| {{0,2}}what\(\): {{0,2}}|{_ABORTED}")
+_DETAIL = re.compile(
+    r"^frame #\d|^Exception raised from "  # PyTorch
+    rf"|{_ABORTED}|hread 0x|, line \d{{1,9}} in |^Extension modules: "  # Python's fault handler
+    r"|\[0x[\da-f]{1,16}\]$|^ {1,9}@ {1,20}0x"  # the signal handlers of Open MPI and glog
+)
+
+
+def is_start(line: str) -> bool:
+    """The text may continue an unfinished line, such as a progress bar. A logger only quotes it."""
+    return line.startswith(START) or (START in line and line.endswith("'") and not is_other(line))
+
+
+def read_cpp(lines: list[str], start: int) -> Read:
+    """The lines include the stacks that are printed for the abort, because those are no errors of their own."""
+    lines[start] = lines[start][lines[start].index(START) :]
+    name = _read_first_piece("\n".join(lines[start : start + 2])).partition("'")[0]
+    if not name:
+        return None, start + 1
+    raised, end = Raised(_remove_repeats(name)), start + 1
+    if (what := _find_what(lines, start, raised.type)) is not None:
+        raised.message, end = _read_message(lines, what)
+    if raised.message in ("", raised.type):
+        raised.message = "uncaught C++ exception"
+    raised.type = raised.type.replace("__cxx11::", "")  # Only the compiler uses this namespace.
+    return raised, _skip_details(lines, end)
+
+
+def _find_what(lines: list[str], start: int, type_name: str) -> int | None:
+    """A thrown value that is no `std::exception` has no message."""
+    for index in range(start, min(start + BEFORE, len(lines))):
+        if (head := _HEAD.match(lines[index])) and type_name not in head[1]:
+            break
+        if WHAT in lines[index]:
+            return index
+    return None
+
+
+def _read_message(lines: list[str], what: int) -> tuple[str, int]:
+    """Nothing marks the end of a message, so a second line counts only if the first line leads up to it."""
+    message, end = _read_first_piece(lines[what].partition(WHAT)[2]), what + 1
+    if message.endswith(":") and end < len(lines) and not _begins_other_output(lines[end]):
+        message, end = f"{message} {_read_first_piece(lines[end])}".strip(), end + 1
+    if lines[what].count(WHAT) > 1:
+        message = _remove_repeats(message)
+    return _WATCHDOG_PREFIX.sub("", message), end
+
+
+def _read_first_piece(text: str) -> str:
+    pieces = (each.strip() for line in text.split("\n") for each in _PIECE.split(line))
+    return next(filter(None, pieces), "")
+
+
+def _remove_repeats(text: str) -> str:
+    """Return `abc` for `abcabc`."""
+    return text[: (text + text).find(text, 1)]
+
+
+def _skip_details(lines: list[str], end: int) -> int:
+    for index in range(end, len(lines)):
+        if index - end > _GAP_LINES or _begins_other_output(lines[index]):
+            break
+        if _DETAIL.search(lines[index]):
+            end = index + 1
+    return end
+
+
+def _begins_other_output(line: str) -> bool:
+    is_other_crash = line.startswith(faulthandler.START) and "Aborted" not in line
+    return is_other_crash or is_other(line) or START in line or line.startswith("Traceback (")

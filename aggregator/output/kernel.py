@@ -11,6 +11,7 @@ its own, even if it belongs to the event of the line before it.
 import re
 from typing import NamedTuple
 
+from aggregator.output.kernel_faults import NEEDS_RESET
 from aggregator.output.levels import LogLine
 
 # ruff: noqa: E501 - an expression reads better on one line than in pieces
@@ -59,6 +60,9 @@ _CRASHED = r"(?:traps: )?(?P<program>[^\[]{1,16})\[\d{1,9}\]:? "
 _ENDED = "'{program}' was ended by signal"
 _XID = r"NVRM: Xid \([^)]{1,40}\): (?P<xid>\d{1,3})\b"
 _XID_MESSAGE = "NVRM: Xid of type '{xid}': {meaning}"
+_NEW_ACTION = (
+    rf"{_XID}(?<= 154).{{1,200}} to 0x\w{{1,8}} \("  # the recovery action that the driver now demands
+)
 _AMD = r"(?:amdgpu(?: [\da-f:.]{12})?: |\[drm:[\w.]{1,60} \[amdgpu\]\] )"
 _DEVICE = r"(?P<device>[\w\-/!]{1,32}+)"
 _EXT = r"(?P<system>EXT[234]-fs|F2FS-fs|FAT-fs)"
@@ -80,6 +84,8 @@ _EVENTS = (
     _event("crash", rf"{_CRASHED}trap divide error ", f"divide error: {_ENDED} SIGFPE"),
     _event("crash", rf"{_CRASHED}trap stack segment ", f"stack segment fault: {_ENDED} SIGBUS"),
     _event("gpu", rf"{_XID}.{{0,99}}Graphics (?:SM Global |Exception: (?:ESR|ChID))", _XID_MESSAGE, follows=True),
+    _fault("gpu", rf"{_NEW_ACTION}[^)]{{0,40}}(?i:reset|reboot|FLR)", NEEDS_RESET),  # FLR: function-level reset
+    _event("gpu", rf"{_NEW_ACTION}None"),
     _event("gpu", rf"{_XID}(?:(?<= 45)|(?<= 154))", _XID_MESSAGE, follows=True),  # the driver cleans up
     _event("gpu", _XID, _XID_MESSAGE),
     _fault("gpu", r"NVRM: .{0,120}fallen off the bus", _XID_MESSAGE.format(xid=79, meaning=_XIDS["79"])),
@@ -88,6 +94,7 @@ _EVENTS = (
     _event("gpu", rf"{_AMD}.{{0,60}}?ring (?P<ring>[a-z]{{1,12}})\S{{0,20}} timeout", "amdgpu: ring {ring} timeout"),
     _event("gpu", rf"{_AMD}.{{0,40}}?(?:page fault \(|GPU fault detected)", "amdgpu: GPU page fault"),
     _event("gpu", rf"{_AMD}.{{0,60}}?(?<! 0 )uncorrectable hardware error", "amdgpu: uncorrectable hardware error"),
+    _fault("gpu", rf"{_AMD}.{{0,20}}?device lost from bus", "amdgpu: device lost from bus"),
     _event("gpu", rf"{_AMD}.{{0,20}}?GPU reset begin", "amdgpu: GPU reset", follows=True),
     _event(
         "gpu",
@@ -102,7 +109,7 @@ _EVENTS = (
     _event("disk", rf"Buffer I/O error on dev(?:ice)? {_DEVICE}", "Buffer I/O error, dev {device}", follows=True),
     _event("disk", r"nvme nvme\d{1,3}: (?P<text>controller is down|Device not ready)", "nvme: {text}"),
     _event("disk", r"nvme nvme\d{1,3}: I/O .{1,99} timeout, (?:abort|reset|disable)", "nvme: I/O timeout", follows=True),
-    _event("disk", rf"md/raid\d{{0,2}}:\w{{1,20}}: Disk failure on {_DEVICE}", "RAID: disk failure on {device}"),
+    _event("disk", rf"md/(?:raid|linear)[\w:]{{1,24}}: Disk failure on {_DEVICE}", "RAID: disk failure on {device}"),
     _event(
         "disk",
         rf"{_EXT} error \(device {_DEVICE}\).{{0,99}}(?:aborted journal|Journal has aborted)",
@@ -114,6 +121,7 @@ _EVENTS = (
         rf"{_EXT} error \(device {_DEVICE}\)(?::| in) (?P<function>\w{{1,60}})",
         "{system} error (device {device}) in {function}",
     ),
+    _fault("disk", rf"{_EXT} \({_DEVICE}\): (?:shut down requested|Stopped filesystem)", f"{{system}} ({{device}}): {_SHUT_DOWN}"),
     _fault("disk", rf"{_EXT} \({_DEVICE}\): {_READ_ONLY}", f"{{system}} ({{device}}): {_READ_ONLY}"),
     _event(
         "disk",
@@ -127,8 +135,8 @@ _EVENTS = (
         rf"XFS \({_DEVICE}\): (?P<text>Metadata (?:corruption|CRC error) detected|Internal error)",
         "XFS ({device}): {text}",
     ),
-    _fault("disk", rf"XFS \({_DEVICE}\): (?:{_SHUT_DOWN}|I/O Error Detected\. +Shutting down)", f"XFS ({{device}}): {_SHUT_DOWN}"),
     _fault("disk", rf"XFS \({_DEVICE}\): {_XFS_CAUSE}.{{0,200}}Shutting down filesystem", "XFS ({device}): {text}"),
+    _fault("disk", rf"XFS \({_DEVICE}\): (?:{_SHUT_DOWN}|(?!User initiated).{{0,240}}Shutting down)", f"XFS ({{device}}): {_SHUT_DOWN}"),
     _event("disk", rf"XFS \({_DEVICE}\): {_XFS_CAUSE}", "XFS ({device}): {text}", follows=True),
     _fault("disk", rf"BTRFS:? info \(device {_DEVICE}[^)]{{0,20}}\): forced readonly", f"BTRFS ({{device}}): {_READ_ONLY}"),
     _event(

@@ -10,6 +10,7 @@ from aggregator.signature import sign
 
 GPU, DISK, FULL = FaultKind
 ECC = "CUDA error: uncorrectable ECC error encountered"
+ACTION = "NVRM: Xid (PCI:0000:3b:00): 154, GPU recovery action changed from"
 LOST = "Unable to determine the device handle for GPU0000:3B:00.0: Unknown Error"
 
 
@@ -22,7 +23,7 @@ LOST = "Unable to determine the device handle for GPU0000:3B:00.0: Unknown Error
         ),
         *(
             (f"NVRM: Xid (PCI:0000:3b:00): {xid}, pid=7, details", None)
-            for xid in (7, 13, 31, 43, 63, 94, 154, 479)
+            for xid in (7, 13, 31, 43, 63, 94, 109, 154, 479)
         ),
         ("NVRM: GPU 0000:3b:00.0: GPU has fallen off the bus.", GPU),
         ("NVRM: GPU 0000:3b:00.0: RmInitAdapter failed! (0x22:0x56:667)", GPU),
@@ -51,6 +52,29 @@ LOST = "Unable to determine the device handle for GPU0000:3B:00.0: Unknown Error
             DISK,
         ),
         ("XFS (dm-0): metadata I/O error in xfs_da_read_buf at daddr 0x40 len 8 error 74", None),
+        *(
+            (f"{ACTION} 0x0 (None) to {new}", GPU)
+            for new in ("0x1 (GPU Reset Required)", "0x1 (PF FLR)", "0x2 (OS Reboot)")
+        ),
+        *(
+            (f"{ACTION} 0x1 (GPU Reset Required) to {new}", None)
+            for new in ("0x0 (None)", "0x3 (Drain P2P)")
+        ),
+        ("amdgpu 0000:03:00.0: amdgpu: device lost from bus!", GPU),
+        ("device offline error, dev sda, sector 0 op 0x1:(WRITE)", DISK),
+        ("EXT4-fs (sda): shut down requested (2)", DISK),
+        ("EXT4-fs (loop3): shut down requested (2)", None),
+        ("Aborting journal on device dm-2-8.", DISK),
+        ("Aborting journal on device loop3-8.", None),
+        *(
+            (
+                f"XFS (sdb): {cause} (0x20) detected at xfs_trans_cancel+0x46.  Shutting down filesystem.",
+                DISK,
+            )
+            for cause in ("Block device removal", "Corruption of in-memory data", "A cause of tomorrow")
+        ),
+        ("XFS (sdb): Corruption detected. Unmount and run xfs_repair", None),
+        ("md/raid0md0: Disk failure on sde detected, failing array.", DISK),
         ("BTRFS info (device sdb1): forced readonly", DISK),
         ("XFS (nbd0): Filesystem has been shut down due to log error (0x2).", None),
     ],
@@ -88,6 +112,15 @@ def test_lines_of_the_kernel(line, kind):
         ("OSError", "[Errno 28] No space left on device: 'model.pt'", FULL),
         ("Error", "write /data/log: no space left on device", FULL),
         ("Error", "ENOSPC, write", FULL),
+        ("OperationalError", "database or disk is full", FULL),
+        ("RuntimeError", "[enforce fail at inline_container.cc:672] . unexpected pos 704 vs 598", FULL),
+        ("RuntimeError", "basic_ios::clear: iostream error", FULL),
+        ("RuntimeError", "PytorchStreamReader failed reading zip archive", None),
+        ("pynvml.NVMLError_GpuIsLost", "GPU is lost", GPU),
+        ("Error", "pynvml.NVMLError_GpuIsLost: GPU is lost", GPU),
+        ("c10::DistBackendError", ECC, GPU),
+        ("std::runtime_error", ECC, GPU),
+        ("rpc::RemoteError", ECC, None),
     ],
 )
 def test_messages_of_programs(type_name, message, kind):

@@ -15,7 +15,7 @@ LOST_AT_PROBE = [
 ]
 FALLEN = "NVRM: GPU 0000:17:00.0: GPU has fallen off the bus."
 REMOUNT = "EXT4-fs (sdb1): Remounting filesystem read-only"
-XIDS = (46, 48, 62, 64, 74, 79, 95, 109, 110, 119, 120, 136, 140, 143, 155, 156, 158)
+XIDS = (46, 48, 62, 64, 74, 79, 95, 110, 119, 120, 136, 140, 143, 155, 156, 158)
 EVENTS = {
     "lost GPU": (
         ["NVRM: GPU at PCI:0000:17:00: GPU-5e1f", f"{XID}79, pid='<unknown>', name=<unknown>, GPU has fallen off the bus.", FALLEN,
@@ -29,7 +29,12 @@ EVENTS = {
     ),
     "contained error": (
         [f"{XID}94, pid=71, name=python, Contained: SM (0x1). RST: No, D-RST: No", f"{XID}154, GPU recovery action changed from 0x0 (None) to 0x4 (Drain and Reset)"],
-        ["NVRM: Xid of type '94': contained memory error"],
+        ["NVRM: Xid of type '94': contained memory error", "NVRM: Xid of type '154': GPU needs a reset or a reboot"],
+    ),
+    "recovered GPU": ([f"{XID}154, GPU recovery action changed from 0x1 (GPU Reset Required) to 0x0 (None)"], []),
+    "removed disk": (
+        ["Buffer I/O error on dev nvme0n1, logical block 9", "EXT4-fs (nvme0n1): shut down requested (2)", "Aborting journal on device nvme0n1-8."],
+        ["Buffer I/O error, dev nvme0n1", "EXT4-fs (nvme0n1): Filesystem has been shut down"],
     ),
     "ext4": (
         ["EXT4-fs error (device sdb1): ext4_lookup:1855: inode #12: comm ls: iget: checksum invalid", "Aborting journal on device sdb1-8.", REMOUNT, REMOUNT],

@@ -30,6 +30,11 @@ class Cursor:
         self._position = self._saved or f"@{time.time() if since is None else since:.6f}"
         self._start = self._position
 
+    @property
+    def first_start(self) -> float | None:
+        """The position in Unix seconds if no reader has ever saved a position, and otherwise None."""
+        return None if self._saved or self.problem else _read_time(self._position)
+
     def _load(self) -> str:
         try:
             with open(self.path, encoding="ascii", errors="replace") as file:

@@ -14,6 +14,7 @@ from functools import partial
 from urllib.parse import quote, unquote
 
 from aggregator.client import api, journal
+from aggregator.client.boot_faults import report_boot_faults
 from aggregator.client.client import Client
 from aggregator.client.deployment.announcement import suppress_announcements
 from aggregator.client.dry_run import DryRun
@@ -263,6 +264,8 @@ def _open_journals(options: argparse.Namespace) -> Iterator[tuple[JournalTail, s
         cursor = (
             None if options.dry_run else find_cursor(journal.name_service(unit) or "kernel", identity)
         )
+        if not unit and cursor and cursor.first_start and (client := api.installed()):
+            report_boot_faults(client, options.service or "kernel", cursor.first_start)
         yield JournalTail(selection, cursor), unit
 
 

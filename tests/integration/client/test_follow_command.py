@@ -21,6 +21,10 @@ from tests.integration.programs import PATIENT, ROOT, SECONDS, environment
 
 JOURNALCTL = """
 import json, os, signal, sys
+if "--follow" not in sys.argv:
+    assert "--boot" in sys.argv
+    sys.stdout.write(open("past").read() if os.path.exists("past") else "")
+    sys.exit()
 assert "--merge" in sys.argv  # or else the entries before a reboot are missing
 start = next((each[9:] for each in sys.argv if each.startswith("--cursor=")), "")
 for line in open("journal"):
@@ -208,6 +212,22 @@ def test_kernel_is_followed_beside_a_unit_without_the_noise_of_drivers(machine, 
     machine.run("--kernel", "-u", "mill")
     assert sorted(record["service"] for record in node.records) == ["kernel", "mill"]
     assert len(machine.cursors()) == 2
+
+
+@pytest.mark.long
+def test_first_start_reports_each_earlier_fault_of_this_boot_once(machine, node):
+    broken, then = "I/O error, dev sda, sector 8", int(time.time()) - 3
+    past = {"__REALTIME_TIMESTAMP": then * 10**6}
+    machine.log(broken, broken, "I/O error, dev loop0, sector 8", "grind[7]: segfault at 0", **past)
+    machine.log("I/O error, dev sdb, sector 8", _BOOT_ID="0" * 32, **past)
+    machine.log("I/O error, dev sdc, sector 8", __REALTIME_TIMESTAMP=(then + 3_600) * 10**6)
+    (machine.folder / "journal").rename(machine.folder / "past")
+    machine.log("ERROR jam")
+    for _ in range(2):
+        machine.run("--kernel")
+    (record,) = node.records
+    assert (record["message"], record["service"], record["count"]) == ("I/O error, dev sda", "kernel", 1)
+    assert (record["time"], record["logs"], record.get("foreign")) == (then, [broken], None)
 
 
 def count_by_origin(node):

@@ -3,17 +3,12 @@
 The time is counted in ticks of the relay and not read from a clock, so it stands still while `exec` is suspended.
 """
 
-import contextlib
-import glob
-import os
-import stat
-import time
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 from aggregator.client.build import describe_command
 from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, report_hang
 from aggregator.client.job import describe_task, find_script, name_command, prepare_client, starts_ranks
+from aggregator.client.processes import has_written_to_file, is_suspended, list_processes, read_program
 from aggregator.client.relay import ERRORS, OUTPUT, Relay
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import choose_messages
@@ -22,7 +17,6 @@ from aggregator.redact import hide_multiline
 
 TICKS_PER_LIMIT = 50
 SHORTEST_TICK, LONGEST_TICK = 0.05, 5.0  # seconds
-MAX_PROCESSES = 1_000
 
 
 def watch_silence(
@@ -76,18 +70,18 @@ class Silence:
         """Count a tick of `seconds` without output from the command `pid`."""
         if self._silent_seconds > self._limit:  # This stall has been reported.
             return
-        processes = _list_processes(pid)
-        if any(map(_is_suspended, processes)):
+        processes = list_processes(pid)
+        if any(map(is_suspended, processes)):
             return
         self._silent_seconds += seconds
         if self._silent_seconds <= self._limit:
             return
-        if not is_output_open or any(_has_written_to_file(each, self._limit) for each in processes):
+        if not is_output_open or has_written_to_file(pid, self._limit):
             self._silent_seconds = 0.0
             self._warn_of_redirection()
             return
         try:
-            self._report(has_ranks=any(starts_ranks(_read_program(each)) for each in processes))
+            self._report(has_ranks=any(starts_ranks(read_program(each)) for each in processes))
         except Exception as error:  # The relay must keep copying the output.
             self._tell(f"could not report that {self._name} hangs: {type(error).__name__}: {error}")
 
@@ -126,40 +120,3 @@ class Silence:
         earlier, latest = (output, errors) if self._latest_output == ERRORS else (errors, output)
         share_of_latest = count - min(len(earlier), count // 2)
         return [remove_locals(line) for line in [*earlier, *latest[-share_of_latest:]][-count:]]
-
-
-def _list_processes(pid: int) -> list[int]:
-    """Return a process and its descendants, because a script usually leaves the work to another program."""
-    processes = [pid]
-    for parent in processes:
-        if len(processes) >= MAX_PROCESSES:
-            break
-        for path in glob.glob(f"/proc/{parent}/task/*/children"):
-            with contextlib.suppress(OSError):  # The process may have ended.
-                processes += map(int, Path(path).read_bytes().split())
-    return processes
-
-
-def _read_program(pid: int) -> str:
-    try:
-        return os.fsdecode(Path(f"/proc/{pid}/comm").read_bytes().strip())
-    except OSError:
-        return ""
-
-
-def _is_suspended(pid: int) -> bool:
-    """Whether a signal or a debugger has stopped the process."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].startswith((b"T", b"t"))
-    except OSError:
-        return False
-
-
-def _has_written_to_file(pid: int, seconds: float) -> bool:
-    """Whether an output of the process is a file that has changed within the last `seconds`."""
-    for output in (OUTPUT, ERRORS):
-        with contextlib.suppress(OSError):
-            file = os.stat(f"/proc/{pid}/fd/{output}")
-            if stat.S_ISREG(file.st_mode) and time.time() - file.st_mtime < seconds:
-                return True
-    return False

@@ -45,7 +45,7 @@ def find_held_errors(group: str, known: Knowledge, policy: Policy) -> Slowly[lis
     if not faults:
         return None
     held: list[Related] = []
-    for candidate in sorted((yield from _find_candidates(faults, known))):
+    for candidate in sorted((yield from find_hold_candidates(faults, known))):
         yield
         if faults.isdisjoint((yield from find_hold(candidate, known, policy))):
             continue
@@ -59,7 +59,7 @@ def with_held_errors(bundle: Bundle, known: Knowledge, policy: Policy) -> Slowly
     return bundle if held is None else replace(bundle, held=tuple(held))
 
 
-def _find_candidates(faults: Collection[str], known: Knowledge) -> Slowly[set[str]]:
+def find_hold_candidates(faults: Collection[str], known: Knowledge) -> Slowly[set[str]]:
     """Return the canonical groups that may have occurred on these faults' machines since the first fault."""
     summaries, nodes = known.ledger.summaries, set[int]()
     since = min(summaries[each].first for each in faults) - BEFORE

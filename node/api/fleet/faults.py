@@ -2,9 +2,12 @@
 
 from collections.abc import Iterable
 
-from aggregator.issues.faults.machines import identify_fault
+from aggregator.issues.faults.holds import may_be_held
+from aggregator.issues.faults.machines import find_hold_candidates, identify_fault
+from aggregator.issues.knowledge import signatures_of
 from aggregator.issues.life.endings import last_seen
 from aggregator.machines.faults import sign_fault
+from aggregator.reason import Reason
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.errors.index import OwnErrors
@@ -22,6 +25,19 @@ def list_faults(errors: OwnErrors) -> Slowly[list[FaultRow]]:
                 row for row in describe_faults([signature], errors) if row.issue or signature in ledger
             ]
     return sorted(rows, key=lambda row: (row.last_seen, row.machine), reverse=True)
+
+
+def count_held(errors: OwnErrors) -> Slowly[int]:
+    """Count the held errors within the lookback."""
+    known, count = errors.known, 0
+    if not known.ledger.faults:
+        return 0
+    for group in (yield from find_hold_candidates(list(known.ledger.faults), known)):
+        yield
+        signatures = signatures_of(group, known)
+        if any(each in known.ledger for each in signatures) and may_be_held(signatures, known):
+            count += (yield from errors.judge(group))[0].reason is Reason.HELD
+    return count
 
 
 def describe_faults(signatures: Iterable[str], errors: OwnErrors) -> list[FaultRow]:

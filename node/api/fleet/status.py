@@ -16,7 +16,7 @@ from aggregator.state import is_stopped, kinds
 from aggregator.text import plural, rfc3339
 from node import features
 from node.api.errors.census import count_listed
-from node.api.fleet.faults import list_faults
+from node.api.fleet.faults import count_held, list_faults
 from node.api.fleet.health import (
     examine_filers,
     find_alarms,
@@ -106,6 +106,8 @@ class StatusQueries(Reader):
             stopped=cluster.attendance.count_stopped() if cluster else 0,
             light_machines=sum_up_light(self._state.light),
             listed=listed,
+            faults=await self.faults(),
+            held=await run_in_slices(count_held(self._errors)),
         )
 
     async def consult_filers(self) -> str:

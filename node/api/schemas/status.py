@@ -5,6 +5,7 @@ from typing import Annotated
 import msgspec
 
 from node.api.schemas.errors import Listed
+from node.api.schemas.faults import FaultRow
 from node.api.schemas.fleet import LightSummary
 from node.api.schemas.issues import Obstacle, Summary
 
@@ -98,6 +99,8 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     light_machines: LightSummary = LightSummary()  # they are neither online, offline nor stopped
     listed: Listed | None = None  # the number of errors that people see
     programs: list[RunningProgram] = []  # These run on this machine. The latest start comes first.
+    faults: list[FaultRow] = []  # A light node does not know the faults of the fleet.
+    held: int = 0  # errors that these or earlier faults hold
 
 
 class Delivery(msgspec.Struct, frozen=True):

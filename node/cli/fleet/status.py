@@ -29,6 +29,7 @@ from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, GAP, fields, paint, table, wrap
 
 SHOWN_PROGRAMS = 8
+_SHOWN_FAULTS = 5
 REMEDY = "To fix it: "
 SEE_DOCTOR = "For details: aggregator doctor"
 TAKE_OVER = "To take over, a machine needs a token and `aggregator enable` (or `resume`)."
@@ -67,7 +68,21 @@ def _full_fields(status: Status, lookback: str) -> list[tuple[str, object]]:
         ("Issues", issues_text(status)),
         ("Machines", machines_text(status)),
         *([("", light_text(light))] if (light := status.light_machines).machines else []),
+        *_fault_fields(status),
     ]
+
+
+def _fault_fields(status: Status) -> list[tuple[str, object]]:
+    lines = [
+        f"{each.machine}: {each.kind}, seen {ago(each.last_seen)}"
+        + (f", issue #{each.issue}" if each.issue else "")
+        for each in status.faults[:_SHOWN_FAULTS]
+    ]
+    if hidden := status.faults[_SHOWN_FAULTS:]:
+        lines.append(f"and {len(hidden):,} more: aggregator machines")
+    if status.held:
+        lines.append(f"{plural(status.held, 'held error')}: aggregator errors --state held")
+    return [("" if number else "Faults", line) for number, line in enumerate(lines)]
 
 
 def _program_fields(status: Status) -> list[tuple[str, object]]:

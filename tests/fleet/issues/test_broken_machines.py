@@ -109,6 +109,9 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
             ("gpu-7", ["GPU fault"])
         ]
         assert f"#{issues[FAULT]['number']}" in run_machines(full).stdout.partition("FAULTY MACHINE")[2]
+        status = full.run("status")
+        assert "gpu-7: GPU fault, seen " in status
+        assert "4 held errors: aggregator errors --state held" in status
         (held,) = [row for row in full.control.errors() if SYMPTOMS[1] in row.title]
         assert "held, because it began with the GPU fault of gpu-7" in full.run("show", held.signature)
         assert f"aggregator refile {held.signature[:11]}" in full.run("explain", held.signature)
@@ -163,6 +166,19 @@ def test_the_relayed_failure_of_a_worker_accuses_no_machine(start):
         assert node.run_cli("machines", "check").returncode == status
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("command", [["follow"], ["exec", "--", "sh", "-c", "cat >&2; exit 1"]])
+def test_an_uncaught_cpp_exception_is_critical_and_can_be_evidence(start, command):
+    node = start(BY_HAND, environment=NAMED)
+    output = (ROOT / "tests/unit/data/aborts/torchrun-one-rank.txt").read_text()
+    forked.run([sys.executable, "-m", "aggregator", *command], env=node.environment, given=output)
+    wait_for(node.errors)
+    assert {row["title"]: row["severity"] for row in node.errors()} == {
+        "std::runtime_error: CUDA error: uncorrectable ECC error encountered": "critical",
+        FAULT: "critical",
+    }
+
+
 @pytest.mark.parametrize("status", [0, 1, 3])
 def test_the_scripts_of_the_guide_drain_only_on_a_fault(tmp_path, status):
     stubs = {
@@ -180,7 +196,11 @@ def test_the_scripts_of_the_guide_drain_only_on_a_fault(tmp_path, status):
     subprocess.run(
         ["sh", "-c", slurm.replace("/usr/local/bin", str(tmp_path))], env=variables, check=True
     )
-    hook = subprocess.run(["bash", "-ec", runner], env=variables, capture_output=True)
+    hook = subprocess.run(
+        ["/bin/bash", "-ec", runner.replace("/usr/local/bin", str(tmp_path))],
+        env={"PATH": "/nowhere"},
+        capture_output=True,
+    )
     drained = [
         f"update NodeName=gpu-7 State=DRAIN Reason={FAULT}: Xid 79",
         "stop --no-block actions.runner.*",

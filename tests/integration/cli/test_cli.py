@@ -47,6 +47,8 @@ ERROR_KEYS = {
     *("outage", "counted", "merged_count"),
 }
 STATUS_KEYS = {
+    "faults",
+    "held",
     "light_machines",
     "deliveries",
     *(

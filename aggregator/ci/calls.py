@@ -73,3 +73,4 @@ class AnalyzeLog(Call[Analysis | str], frozen=True):
     repository: str
     job: Job
     new_analyzer: NewAnalyzer
+    is_optional: bool = False  # An optional log gets only one retry, because an issue is waiting.

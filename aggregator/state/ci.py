@@ -96,6 +96,23 @@ class CiOutage(msgspec.Struct, frozen=True):
     green_at: int = 0  # when the error's `green_run` began
 
 
+class SinceGreen(msgspec.Struct, frozen=True):
+    """The differences between the last green run and the first red run of an error."""
+
+    commits: tuple[str, str] = ("", "")  # The green run's commit comes first.
+    packages: tuple[str, ...] = ()  # Each text has the form `openai 0.28.1 → 1.0.1`.
+    more_packages: int = 0
+
+    @property
+    def is_same_commit(self) -> bool:
+        green, red = self.commits
+        return bool(green) and green == red
+
+    def describe_packages(self) -> str:
+        more = f", and {self.more_packages} more" if self.more_packages else ""
+        return f"Since the last green run: {', '.join(self.packages)}{more}."
+
+
 class CiError(msgspec.Struct, frozen=True):
     """One cause of failed jobs."""
 
@@ -137,6 +154,12 @@ class CiError(msgspec.Struct, frozen=True):
     new_reasons: dict[str, tuple[str, str]] = {}  # the others, each with its `commits`
     outage: CiOutage | None = None  # then it belongs to no single workflow
     runners: tuple[str, ...] = ()  # the self-hosted runners that had it, the latest first
+    packages: tuple[str, ...] = ()  # See `SinceGreen`.
+    more_packages: int = 0
+
+    @property
+    def since_green(self) -> SinceGreen:
+        return SinceGreen(self.commits, self.packages, self.more_packages)
 
     @property
     def is_open(self) -> bool:

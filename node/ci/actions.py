@@ -293,7 +293,7 @@ async def analyze_log(session: Session, call: AnalyzeLog) -> Analysis | str:
 
     trouble, since = "", rfc3339(call.job.step_started).rstrip("Z") if call.job.step_started else ""
     failures = 0
-    for pause in LOG_PAUSES:
+    for pause in LOG_PAUSES[:2] if call.is_optional else LOG_PAUSES:
         await trio.sleep(pause)
         try:
             location = await session.client.read(locate)

@@ -63,3 +63,20 @@ def record_of(command, output, run=RUN):
     """The record of a job with one step, as the filer makes it."""
     failure = describe_job(run, Job(1, "test", "failure"), analyze(step(command, output)))
     return finish(redact_in_steps(make_records([failure], {})[0], {}))
+
+
+INSTALLERS = ("pip", "uv-pip", "uv-sync", "poetry")
+CHANGED_PACKAGES = [
+    "acme-money 1.0.0 → 1.0.0.post1",
+    "tax-rules 1.0.0 → 2.0.0",
+    "zones 1.0.0 → 4.10.0.84",
+]
+
+
+def install_step(installer, colour):
+    """The output of pip, uv 0.14 or Poetry 2.5 for 100 generated wheels, without downloads and warnings.
+
+    Between `green` and `red`, three of the wheels and the project `storefront` got new versions.
+    """
+    path = Path(__file__).parent / "data" / "installers" / f"{installer}-{colour}.txt"
+    return step("make install", path.read_text(encoding="utf-8"), status=0)

@@ -194,7 +194,7 @@ def status_line(error: CiError, settings: FilingSettings, now: float, turn: int)
     if error.flaky_by:
         state += " It is also known to be flaky."
     often = f"{plural(error.count, 'time')}, last " if error.count > 1 else ""
-    return f"{state} It failed {often}in {_last_failure(error)}. {_commits(error)}{ending}"
+    return f"{state} It failed {often}in {_last_failure(error)}. {_changes(error)}{ending}"
 
 
 def _name_runners(error: CiError) -> str:
@@ -225,7 +225,7 @@ def why_broken(error: CiError) -> str:
     )
     return (
         f"This flaky failure now counts as broken: it occurred {why}, last in {_last_failure(error)}. "
-        f"{_commits(error)} The issue closes when the step passes."
+        f"{_changes(error)} The issue closes when the step passes."
     )
 
 
@@ -233,7 +233,7 @@ def why_reopened(error: CiError) -> str:
     if error.outage:
         return ci_outage_text.why_reopened(error, error.outage)
     if not error.is_flaky:
-        return f"This failure is back in {_last_failure(error)}. {_commits(error)}"
+        return f"This failure is back in {_last_failure(error)}. {_changes(error)}"
     if error.flaky_by == "returns":
         return f"This flaky failure is back in {_last_failure(error)}. {_RETURNS}"
     return (
@@ -292,11 +292,17 @@ def _last_failure(error: CiError) -> str:
     return _run(error, error.run, f"run {number}") + named
 
 
+def _changes(error: CiError) -> str:
+    packages = f" {word(error.since_green.describe_packages())}" if error.packages else ""
+    return _commits(error) + packages
+
+
 def _commits(error: CiError) -> str:
     green, red = error.commits
-    first = f"The first red commit is [`{red[:7]}`]({error.site}/commit/{red})"
+    link = f"[`{red[:7]}`]({error.site}/commit/{red})"
     if green == red:
-        return f"{first}, which was green before."
+        return f"The last green run and the first red run had the same commit, {link}."
+    first = f"The first red commit is {link}"
     return (
         f"{first} ([commits since the last green run]({error.site}/compare/{green}...{red}))."
         if green

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from aggregator.ci.logs.advice import ADVICE, choose_advice
+from aggregator.ci.logs.packages import Installed, PackageCollector
 from aggregator.ci.logs.patterns import Matcher, Pattern
 from aggregator.output import forms
 from aggregator.output.categories import is_plain_key_error, match_rule
@@ -78,11 +79,12 @@ class Analysis(msgspec.Struct, frozen=True):
     fix: bool = True  # False: a pattern of the operator forbids a pull request
     failed_tests: tuple[FailedTest, ...] = ()  # it begins with `tests`, less those that passed a retry
     has_more_tests: bool = False  # than `failed_tests` has room for
+    installed: Installed = msgspec.field(default_factory=Installed)
 
     def summary(self) -> dict[str, Any]:
         """The object that `aggregator ci analyze --json` prints."""
         fields: dict[str, Any] = msgspec.to_builtins(self)
-        inner = ("reason", "style_report", "fix", "failed_tests", "has_more_tests")
+        inner = ("reason", "style_report", "fix", "failed_tests", "has_more_tests", "installed")
         return {key: fields[key] for key in fields if key not in inner}
 
 
@@ -145,6 +147,8 @@ class Analyzer:
         self._own = sorted(self._patterns, key=lambda form: form.weight)[::-1]
         self._since = since[:19]
         self._splitter = LineSplitter(8 * LINE_CHARS)
+        self._long_lines = LineSplitter()  # pip lists all its packages in one line.
+        self._packages = PackageCollector()
         self._count = 0
         self._time = ""
         self._title: Line | None = None  # of a group that may begin a step
@@ -153,21 +157,24 @@ class Analyzer:
 
     def feed(self, data: bytes) -> None:
         for start in range(0, len(data), CHUNK):
-            for text in self._splitter.feed(data[start : start + CHUNK]):
+            chunk = data[start : start + CHUNK]
+            for text in self._long_lines.feed(chunk):
+                self._packages.add(_split_time(text)[1])
+            for text in self._splitter.feed(chunk):
                 self._read(text)
 
     def finish(self) -> Analysis:
         for text in self._splitter.close():
             self._read(text)
         self._begin_step()
-        return self._describe(*self._best[1:]) if self._best else Analysis(advice=ADVICE["unknown"])
+        for text in self._long_lines.close():
+            self._packages.add(_split_time(text)[1])
+        analysis = self._describe(*self._best[1:]) if self._best else Analysis(advice=ADVICE["unknown"])
+        return msgspec.structs.replace(analysis, installed=self._packages.finish())
 
     def _read(self, text: str) -> None:
         self._count += 1
-        if time := _TIME.match(text):
-            text = text[time.end() :]
-        if "^[" in text:
-            text = _COLOUR.sub("", text)
+        time, text = _split_time(text)
         marker = ""
         if found := _MARKER.match(text):
             marker, text = found[1], text[found.end() :]
@@ -184,7 +191,7 @@ class Analyzer:
         else:
             step = self._step
             step.add(line, marker)
-            self._time = time[1] if time else self._time
+            self._time = time or self._time
             if line.is_marked:
                 step.after_error = 0
             elif time and step.after_error is not None:  # a line without time continues a message
@@ -255,6 +262,15 @@ class Analyzer:
             failed_tests=tuple(_describe_test(*each) for each in tests[:TESTS]),
             has_more_tests=has_more or len(tests) > TESTS,
         )
+
+
+def _split_time(text: str) -> tuple[str, str]:
+    """The time of a line, which may be empty, and its text without colours."""
+    if time := _TIME.match(text):
+        text = text[time.end() :]
+    if "^[" in text:
+        text = _COLOUR.sub("", text)
+    return time[1] if time else "", text
 
 
 def _look_inside(step: _Step, outer: Clue) -> list[Clue]:

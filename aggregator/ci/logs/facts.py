@@ -3,6 +3,7 @@
 import msgspec
 
 from aggregator.records.record import ErrorRecord
+from aggregator.state.ci import SinceGreen
 
 
 class JobFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -20,6 +21,7 @@ class JobFacts(msgspec.Struct, frozen=True, kw_only=True):
     earlier_seconds: tuple[float, ...] = ()  # how long the job took in recent green runs
     fix: bool = True  # False: a pattern of the operator forbids a pull request
     style_report: tuple[str, ...] = ()
+    since_green: SinceGreen | None = None
 
     @property
     def message(self) -> str:

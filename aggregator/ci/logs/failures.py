@@ -218,7 +218,14 @@ def describe_job(run: Run, job: Job, log: Analysis | str) -> JobFailure:
     if log.category == "killed":  # its last line is chance
         message = f"{place} was killed"
     return JobFailure(
-        job.id, about, message, log.excerpt, log.reason, log.failed_tests, log.has_more_tests
+        job.id,
+        about,
+        message,
+        log.excerpt,
+        log.reason,
+        log.failed_tests,
+        log.has_more_tests,
+        log.installed,
     )
 
 

@@ -12,6 +12,7 @@ import msgspec
 
 from aggregator import limits
 from aggregator.ci.logs.analyze import FailedTest
+from aggregator.ci.logs.packages import Installed
 from aggregator.ci.runs import short_hash, without_matrix
 from aggregator.ci.states.shared import SEVERITY
 from aggregator.output.docker import find_failed_command
@@ -20,7 +21,7 @@ from aggregator.redact import redact_for_signature, redact_text
 from aggregator.signature import sign
 from aggregator.signature.cause import CI_FINGERPRINT
 from aggregator.signature.message import make_template
-from aggregator.state.ci import CiError, service_of
+from aggregator.state.ci import CiError, SinceGreen, service_of
 
 TESTS = 50  # that a record names
 _TEST = "test "  # begins the cause of an error that is named after a test
@@ -66,6 +67,7 @@ class FailedJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     style_report: tuple[str, ...] = ()
     title: str = ""  # of a manual run that has one of its own
     runner: str = ""  # as in `Job`
+    since_green: SinceGreen | None = None
 
 
 class JobFailure(NamedTuple):
@@ -76,6 +78,7 @@ class JobFailure(NamedTuple):
     reason: str = ""  # why its first test failed
     failed_tests: tuple[FailedTest, ...] = ()  # these two as in `Analysis`
     has_more_tests: bool = False
+    installed: Installed = Installed()
 
 
 def is_superseded(record: ErrorRecord, error: CiError) -> bool:
@@ -99,6 +102,14 @@ def failed_job_of(record: ErrorRecord) -> FailedJob | None:
         return msgspec.convert(record.context.get("ci"), FailedJob)
     except msgspec.ValidationError:
         return None
+
+
+def with_since_green(record: ErrorRecord, since: SinceGreen) -> ErrorRecord:
+    """Fixes without a node have no shared state, so they read the comparison from the record."""
+    if not since.packages and not since.is_same_commit:
+        return record
+    job = record.context["ci"] | {"since_green": msgspec.json.decode(msgspec.json.encode(since))}
+    return msgspec.structs.replace(record, context={"ci": job})
 
 
 def make_records(failures: Sequence[JobFailure], known: Mapping[str, CiError]) -> list[ErrorRecord]:

@@ -22,7 +22,7 @@ from aggregator.ci.runs import COMMIT_CHARS, EDITING_EVENTS, JOB_CHARS, Run, mas
 from aggregator.ci.states.passes import ANYWHERE, WEEK, WHOLE_RUN, has_passed_again, is_over
 from aggregator.counts.tally import clip
 from aggregator.redact import redact_public, redact_text
-from aggregator.state.ci import CiError, Occurrence, Phase, Position, Spot
+from aggregator.state.ci import CiError, Occurrence, Phase, Position, SinceGreen, Spot
 
 MONTH = 30 * 86_400  # seconds
 TOO_OFTEN = 3  # times in a week
@@ -94,6 +94,10 @@ def add_runners(error: CiError, names: Iterable[str]) -> CiError:
     new = list(dict.fromkeys(_public(name) for name in names if name))[: NAMED_RUNNERS + 1]
     runners = tuple(dict.fromkeys([*new, *error.runners]))[: NAMED_RUNNERS + 1]
     return _fit(replace(error, runners=runners)) if runners else error
+
+
+def add_packages(error: CiError, since: SinceGreen) -> CiError:
+    return _fit(replace(error, packages=since.packages, more_packages=since.more_packages))
 
 
 def is_past(error: CiError, run: Run, jobs: Collection[str]) -> bool:
@@ -232,7 +236,9 @@ def _fit(error: CiError) -> CiError:
             each for each in error.spots.items() if each[0] in used or len(error.spots) <= NAMED_JOBS
         ]
         error = replace(error, spots=dict(spots))
-        if len(msgspec.msgpack.encode(error)) <= ERROR_BYTES or not (spots or error.runners):
+        if len(msgspec.msgpack.encode(error)) <= ERROR_BYTES or not (
+            spots or error.runners or error.packages
+        ):
             return error
         if len(error.occurrences) > TOO_OFTEN:
             error = replace(
@@ -242,6 +248,8 @@ def _fit(error: CiError) -> CiError:
             error = replace(error, runners=error.runners[:-1])
         elif error.jobs:
             error = replace(error, jobs=(), more_jobs=0)
+        elif error.packages:
+            error = replace(error, packages=error.packages[:-1], more_packages=error.more_packages + 1)
         else:
             error = replace(error, spots=dict(spots[:-1]))
 

@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 from aggregator.ci.calls import NewAnalyzer
 from aggregator.ci.logs.failures import Attempt, read_attempt
+from aggregator.ci.logs.last_green import LastGreen
 from aggregator.ci.logs.outside import Outside, find_outside
-from aggregator.ci.logs.record import JobFailure
+from aggregator.ci.logs.record import JobFailure, with_since_green
 from aggregator.ci.runs import Job, Run
 from aggregator.ci.states import flaky, health
 from aggregator.ci.states.owners import Owners
@@ -15,7 +16,7 @@ from aggregator.ci.states.passes import is_over, spot_of
 from aggregator.ci.states.verdict import judge
 from aggregator.github import Compute, Steps, ask
 from aggregator.records.record import ErrorRecord
-from aggregator.state.ci import CiError, Summary
+from aggregator.state.ci import CiError, SinceGreen, Summary
 
 
 class Found(NamedTuple):
@@ -26,6 +27,7 @@ class Found(NamedTuple):
     record: ErrorRecord
     tests: flaky.Tests = flaky.NO_TESTS
     outside: Outside | None = None  # its reason, if that may be an outage
+    since_green: SinceGreen = SinceGreen()
 
 
 class Examined(NamedTuple):
@@ -75,7 +77,28 @@ class Tracker:
                 if each.group in self.errors or failures[at].id not in passed
             ]
             failures, found = [failures[at] for at in kept], [found[at] for at in kept]
+        found = yield from self._compare(LastGreen(run, siblings), failures, found)
         return Examined(attempt, failures, found, siblings, later)
+
+    def _compare(
+        self, last_green: LastGreen, failures: Sequence[JobFailure], found: Sequence[Found]
+    ) -> Steps[list[Found]]:
+        """Add what has changed since the last green run. An error that is still red keeps its first result."""
+        results = dict[str, SinceGreen]()
+        for group, parts in _by_group(failures, found).items():
+            error = self.errors.get(group)
+            if error and error.red:
+                results[group] = error.since_green
+            else:
+                jobs = [failure for failure, each in parts if not each.outside]
+                results[group] = yield from last_green.compare(jobs)
+        return [
+            each._replace(
+                record=with_since_green(each.record, results[each.group]),
+                since_green=results[each.group],
+            )
+            for each in found
+        ]
 
     def _name(self, run: Run, failures: Sequence[JobFailure]) -> tuple[list[JobFailure], list[Found]]:
         shares = Owners(run, self.errors, counts_returns=self._counts_returns).share(failures)
@@ -93,11 +116,8 @@ class Tracker:
         spots = {
             job.id: spot_of(run, job, has_step=bool(steps[job.id])) for job in jobs if job.id in steps
         }
-        by_group = dict[str, list[tuple[JobFailure, Found]]]()
-        for failure, found in zip(examined.failures, examined.found, strict=True):
-            by_group.setdefault(found.group, []).append((failure, found))
         commits = self._find_commits(run, examined.siblings, is_first)
-        for group, parts in by_group.items():
+        for group, parts in _by_group(examined.failures, examined.found).items():
             error = self.errors.get(group) or CiError(run.repository, run.workflow)
             failed = [(failure.id, failure.job.job) for failure, _ in parts]
             tests = reduce(flaky.Tests.join, (found.tests for _, found in parts))
@@ -105,7 +125,12 @@ class Tracker:
             if flaky.belongs_to_event(error, run, examined.siblings):
                 own = {job: each._replace(needs_event=True) for job, each in spots.items()}
                 tests = tests._replace(starts=())
-            new = flaky.add_failure(error, run, failed, commits, own, tests)
+            since = parts[0][1].since_green
+            # The packages may come from another green run, and the issue must link that run's commit.
+            compared = since.commits if since.packages and not (error.red or is_first) else commits
+            new = flaky.add_failure(error, run, failed, compared, own, tests)
+            if new.red and not error.red:
+                new = flaky.add_packages(new, since)
             if new != error:  # An attempt that is read again must not displace later runners.
                 new = flaky.add_runners(new, (failure.job.runner for failure, _ in parts))
             self.errors[group] = new
@@ -173,6 +198,15 @@ class Tracker:
             summary.last_green if summary and run.on_default and summary.last_run <= run.id else "",
             red,
         )
+
+
+def _by_group(
+    failures: Sequence[JobFailure], found: Sequence[Found]
+) -> dict[str, list[tuple[JobFailure, Found]]]:
+    groups = dict[str, list[tuple[JobFailure, Found]]]()
+    for failure, each in zip(failures, found, strict=True):
+        groups.setdefault(each.group, []).append((failure, each))
+    return groups
 
 
 def _passes_later(run: Run, job: Job, later: Attempt) -> bool:

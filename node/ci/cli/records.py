@@ -4,9 +4,12 @@ import re
 import sys
 from functools import partial
 
+from msgspec.structs import replace
+
 from aggregator.ci.calls import ListRuns
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.failures import describe_job, find_failures, read_attempt
+from aggregator.ci.logs.last_green import LastGreen
 from aggregator.ci.logs.record import JobFailure, make_records
 from aggregator.ci.runs import Job, Run
 from aggregator.records.record import ErrorRecord
@@ -52,20 +55,25 @@ def from_run(cli: Cli, run_id: int | str, repository: str) -> tuple[ErrorRecord,
     """The job that the address names, or else the first one whose log has a reason."""
     patterns = load_matchers(find_patterns_file(cli.loaded))
 
-    async def work(github: GitHub, run: Run) -> list[JobFailure]:
+    async def work(github: GitHub, run: Run) -> JobFailure:
         if run.from_fork:
             raise Problem(f"run {run.id} comes from a fork. If you trust its log, save it and use --log")
         ask = partial(perform, github, {})
         attempt = await drive(read_attempt(run), ask)
-        if attempt is None:
-            return []
         page = await github.perform(ListRuns(run.repository, path=run.path))
-        return await drive(
-            find_failures(attempt, run.siblings(page.runs), partial(Analyzer, patterns)), ask
-        )
+        siblings, failures = run.siblings(page.runs), list[JobFailure]()
+        if attempt:
+            failures = await drive(find_failures(attempt, siblings, partial(Analyzer, patterns)), ask)
+        warn_of_disabled(patterns)
+        chosen = _choose_job(failures, run_id)
+        since = await drive(LastGreen(run, siblings).compare([chosen]), ask)
+        return chosen._replace(job=replace(chosen.job, since_green=since))
 
-    failures = with_run(cli, repository, run_id, work)
-    warn_of_disabled(patterns)
+    failure = with_run(cli, repository, run_id, work)
+    return to_record(failure), failure.job.repository
+
+
+def _choose_job(failures: list[JobFailure], run_id: int | str) -> JobFailure:
     if named := JOB_ID.search(str(run_id)):
         failures = [each for each in failures if str(each.id) == named[1]]
     if not failures:
@@ -74,7 +82,7 @@ def from_run(cli: Cli, run_id: int | str, repository: str) -> tuple[ErrorRecord,
     if len(failures) > 1:
         name = safe(redact_text(chosen.job.job))
         print(f"Trying the job {name}. For another one, give --run that job's address.", file=sys.stderr)
-    return to_record(chosen), chosen.job.repository
+    return chosen
 
 
 def to_record(failure: JobFailure) -> ErrorRecord:

@@ -8,6 +8,7 @@ import pytest
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
 from tests.fleet.workflows import Workflows, comments, failing, job_log, labels
+from tests.unit.ci_logs import CHANGED_PACKAGES, INSTALLERS, install_step
 
 QUICK = {**BY_HAND, "ci.interval": "200ms", "filing.closing_grace": "1h", "filing.flap_limit": 1}
 
@@ -107,3 +108,25 @@ def test_shipped_settings_file_at_the_next_poll_and_idle_for_free(start, shop):
     assert {each["status"] for each in shop.requests()[3:]} == {304}
     ci.red()
     wait_issues(node, "open")
+
+
+@pytest.mark.parametrize(
+    "installer", ["pip", *(pytest.param(each, marks=pytest.mark.slow) for each in INSTALLERS[1:])]
+)
+def test_issue_names_the_changed_packages_also_after_a_restart_and_a_later_failure(
+    start, shop, installer
+):
+    ci, failure = Workflows(shop), failing("test_total")
+    ci.green(log=install_step(installer, "green"))
+    node = start({**QUICK, "ci.enabled": True})
+    wait_polls(shop, 2)
+    ci.run("failure", log=install_step(installer, "red") + failure)
+    (issue,) = wait_issues(node, "open")
+    node.kill()
+    ci.red(log=failure)
+    node.start()
+    eventually(lambda: "2 times" in shop.issue(1)["body"], "the second failure", shown=node.story)
+    for body in issue["body"], shop.issue(1)["body"]:
+        assert f"Since the last green run: {', '.join(CHANGED_PACKAGES)}. " in body
+        assert "had the same commit" in body
+        assert "first red commit" not in body

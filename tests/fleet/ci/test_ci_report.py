@@ -9,11 +9,13 @@ import pytest
 import structlog
 
 from node.ci.cli.analyze import analyze
+from node.ci.cli.records import from_run
 from node.ci.cli.run import report
 from node.cli.command import Cli, Problem
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
 from tests.fleet.workflows import Workflows, comments, failing, job_log, labels
+from tests.unit.ci_logs import CHANGED_PACKAGES, install_step
 
 
 class Runner(Workflows):
@@ -233,3 +235,11 @@ def test_issue_names_the_latest_self_hosted_runners_as_text(ci, shop):
     assert re.fullmatch(r"`a[^`]*`, `b[^`]{,70}`, `c`, `d`, `e`", names)
     assert "@ada" not in names
     assert "<!--" not in names
+
+
+@pytest.mark.long
+def test_record_for_pulls_try_has_the_changed_packages(ci):
+    ci.green(log=install_step("poetry", "green"))
+    red = ci.red(log=install_step("poetry", "red") + failing("test_total"))
+    record, _ = from_run(Cli(Path(os.devnull), environment=ci.variables), red["id"], "")
+    assert record.context["ci"]["since_green"]["packages"] == CHANGED_PACKAGES

@@ -17,6 +17,7 @@ from aggregator.ci.states.shared import find_error
 from aggregator.github import Call, Compute, Failure, Steps, ask
 from aggregator.issues.code.calls import ReadBlame
 from aggregator.issues.triage.lookups import find_recorded_provenance
+from aggregator.pulls.agent.packages import describe_since_green
 from aggregator.pulls.calls import BRANCHES, ListPatches, ListPulls, Patch, Pull
 from aggregator.pulls.causes.report import find_merged
 from aggregator.pulls.checks.comparison import TEST_PATH
@@ -25,6 +26,7 @@ from aggregator.pulls.proposing.restraint import records
 from aggregator.pulls.reverts.reverted import is_revert, read_outcome, revert_group
 from aggregator.redact import redact_public
 from aggregator.state import SharedState, joined
+from aggregator.state.ci import CiError, SinceGreen
 from aggregator.state.provenance import LastChange
 from aggregator.text import brief, exact_block, restore, truncate
 
@@ -65,6 +67,7 @@ class History(NamedTuple):
     shared: SharedState
     group: str = ""
     login: str = ""  # This account opens our pull requests.
+    since_green: SinceGreen | None = None  # Without a node, the record of a CI failure supplies it.
 
 
 class _Commit(NamedTuple):
@@ -82,11 +85,16 @@ class _EarlierFix(NamedTuple):
 
 def add_history(fix: Fix, history: History) -> Steps[Fix]:
     """The fix with a longer task. Raises no failure."""
-    commits = _find_named_commits(history) or (yield from _find_likely_commits(fix, history))
+    error = find_error(history.shared, joined(history.shared, history.group))
+    since = error.since_green if error else history.since_green or SinceGreen()
+    commits = list[_Commit]()
+    if not since.is_same_commit:
+        commits = _find_named_commits(history, error) or (yield from _find_likely_commits(fix, history))
     paths = list(dict.fromkeys(path for path, _ in fix.reported.places))
     of_commits = yield from _describe_commits(commits, paths, history.repository)
     of_fixes = yield from _describe_fixes(paths, history)
     sections = [
+        *describe_since_green(since),
         *([_COMMITS_HEADING, *of_commits] if of_commits else []),
         *([_FIXES_HEADING, *of_fixes] if of_fixes else []),
     ]
@@ -115,12 +123,11 @@ def _quote(text: str) -> str:
 # Commits
 
 
-def _find_named_commits(history: History) -> list[_Commit]:
+def _find_named_commits(history: History, error: CiError | None) -> list[_Commit]:
     shared, group = history.shared, history.group
-    error = find_error(shared, joined(shared, group))
     if error and error.commits[1]:
         green, red = error.commits
-        if green in ("", red):
+        if not green:
             return [_Commit(red, "This is the first commit on which CI failed.")]
         return [
             _Commit(red, "These are the changes from the last green run to the first red one.", green)

@@ -246,24 +246,25 @@ async def check_or_hand_over(
 
     `refusal` tells the agent why an earlier attempt was refused.
     """
-    checked = await fixing.check(await _add_history(add_refusal(fix, refusal), fixing, files))
+    checked = await fixing.check(await _add_history(add_refusal(fix, refusal), fixing, files, record))
     if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
         return second, await fixing.check(
-            await _add_history(add_refusal(second, refusal), fixing, files)
+            await _add_history(add_refusal(second, refusal), fixing, files, record)
         )
     return fix, checked
 
 
-async def _add_history(fix: Fix, fixing: Fixing, files: Files) -> Fix:
+async def _add_history(fix: Fix, fixing: Fixing, files: Files, record: ErrorRecord) -> Fix:
     if fix.fixer != ENGINE or (read := files.perform) is None:
         return fix
 
     async def perform(call: Call[Any]) -> Any:
         return call.work() if isinstance(call, Compute) else await read(call)
 
-    return await drive(
-        add_history(fix, History(fixing.repository, files.head.sha, SharedState())), perform
-    )
+    job = read_facts(record)
+    since = job.since_green if job else None
+    history = History(fixing.repository, files.head.sha, SharedState(), since_green=since)
+    return await drive(add_history(fix, history), perform)
 
 
 async def attempt(

@@ -13,6 +13,7 @@ from tests.fleet.shop import eventually
 from tests.fleet.workflows import comments, failing, job_log, labels
 from tests.isolation import own_variables
 from tests.needs import needs_sandbox
+from tests.unit.ci_logs import CHANGED_PACKAGES, install_step
 
 pytestmark = pytest.mark.long
 
@@ -234,3 +235,21 @@ def test_try_takes_a_run_a_job_or_a_log(ci, shop, tmp_path):
     assert "+++ b/.github/workflows/ci.yml" in attempt("--log", "-", log=NO_COMMAND)
     assert "shows no failure" in attempt("--log", "-")
     assert "only one of" in attempt("--log", "-", "--run", "1")
+
+
+@pytest.mark.slow
+@needs_sandbox
+def test_issue_and_engine_get_the_changed_packages_of_the_first_red_run(ci, shop):
+    test = "import unittest, cart\nclass Cart(unittest.TestCase):\n  def test_total(self): assert cart.TOTAL == 42\n"
+    line = f"Since the last green run: {', '.join(CHANGED_PACKAGES)}."
+    engine = f"grep '{line}' $1 && grep 'same commit' $1 && echo 'TOTAL = 42' >cart.py"
+    failure = job_log(
+        "FAIL: test_total (test_cart.Cart.test_total)", "AssertionError", command="python -m unittest"
+    )
+    ci.push({"cart.py": "TOTAL = 41\n", "test_cart.py": test, "engine.sh": engine})
+    ci.run("success", log=install_step("uv-sync", "green"))
+    assert ci.start(ci.run("failure", log=install_step("uv-sync", "red") + failure)) == ALL
+    ci.workflow["env"]["AGGREGATOR_PULLS_ENGINE"] = "sh,engine.sh"
+    assert ci.start(ci.red(log=failure), "workflow_dispatch") == ALL
+    assert line in shop.issue(1)["body"]
+    assert len(pulls(shop)) == 1, comments(shop.issue(1))

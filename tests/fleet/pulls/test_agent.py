@@ -1,6 +1,9 @@
 """The real mini-swe-agent in the real sandbox, with a scripted model on loopback. Each node installs it."""
 
+import json
+import subprocess
 import time
+import venv
 
 import pytest
 
@@ -9,6 +12,7 @@ from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
 from node.pulls.agent.setup import agent_command, agent_variables
 from tests.fleet.filing_node import EAGER
+from tests.fleet.workflows import Workflows
 from tests.integration.projects import INDEX, check_fix
 from tests.integration.pulls.fixers.test_engine import (
     EXPLAIN,
@@ -20,6 +24,7 @@ from tests.integration.pulls.fixers.test_engine import (
     serve_model,
 )
 from tests.needs import needs_sandbox
+from tests.unit.ci_logs import step
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
 
 pytestmark = [pytest.mark.slow, needs_sandbox]
@@ -100,3 +105,52 @@ def test_doctor_tries_the_model_with_the_key_of_the_node(start):
         (finding,) = node.cli("doctor", "--model")
     assert "called a tool" in finding["found"]
     assert len(requests) == 1
+
+
+JWT_STEPS = ("pip install -r requirements.txt", "python -m pytest")
+JWT_PROJECT = {
+    "requirements.txt": "PyJWT\npytest\n",
+    "login.py": 'import jwt\n\ndef ticket(user):\n    return jwt.encode({"sub": user}, "k" * 32).decode()\n',
+    "test_login.py": 'from login import ticket\n\ndef test_ticket():\n    assert ticket("ann").count(".") == 2\n',
+    ".github/workflows/ci.yml": "name: CI\non: push\njobs:\n  build:\n    runs-on: ubuntu-24.04\n    steps:\n"
+    + "".join(f"      - run: {each}\n" for each in JWT_STEPS),
+}
+
+
+def run_jwt_job(folder, version):
+    """The real log of the job on a day when `version` was the newest release of PyJWT."""
+    venv.create(folder / ".venv", with_pip=True)
+    for name, text in (JWT_PROJECT | {"newest.txt": f"PyJWT=={version}"}).items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    log = ""
+    for command in JWT_STEPS:
+        script = f"PIP_CONSTRAINT=newest.txt .venv/bin/{command} 2>&1"
+        done = subprocess.run(
+            ["sh", "-c", script], cwd=folder, capture_output=True, text=True, check=False
+        )
+        log += step(command, done.stdout, done.returncode)
+    return log
+
+
+def test_task_names_the_release_that_broke_ci_and_its_pin_becomes_a_draft(shop, start, tmp_path):
+    ci = Workflows(shop)
+    ci.push(JWT_PROJECT)
+    ci.run("success", log=run_jwt_job(tmp_path / "green", "1.7.1"))
+    ci.run("failure", log=run_jwt_job(tmp_path / "red", "2.0.0"))
+    with serve_model("sed -i 's/PyJWT/PyJWT<=1.7.1/' requirements.txt", FINISH) as (address, requests):
+        node = start(
+            changed={
+                "ci.enabled": True,
+                "pulls.repositories": [shop.name],
+                "pulls.model": "openai/gpt-5",
+                "pulls.environment": list(INDEX),
+            },
+            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+            program=EAGER,
+        )
+        pull = wait_for_drafts(shop, node, 1)
+    assert "Since the last green run: pyjwt 1.7.1 → 2.0.0." in str(json.loads(requests[0]))
+    assert pull["draft"]
+    assert "test_login.py::test_ticket" in pull["body"]
+    assert [each["filename"] for each in shop.github.get("pulls/2/files").json()] == ["requirements.txt"]

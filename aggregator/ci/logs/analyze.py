@@ -15,6 +15,7 @@ import msgspec
 from aggregator.ci.logs.advice import ADVICE, choose_advice
 from aggregator.ci.logs.packages import Installed, PackageCollector
 from aggregator.ci.logs.patterns import Matcher, Pattern
+from aggregator.ci.logs.pytest_traces import PytestTraces
 from aggregator.output import forms
 from aggregator.output.categories import is_plain_key_error, match_rule
 from aggregator.output.clue import Clue
@@ -63,6 +64,7 @@ class FailedTest(msgspec.Struct, frozen=True):
     line: str = ""  # the key line, if only this test had failed
     reason: str = ""  # empty if the log only names the test
     excerpt: str = ""
+    stack_traces: tuple[str, ...] = ()
 
 
 class Analysis(msgspec.Struct, frozen=True):
@@ -80,11 +82,20 @@ class Analysis(msgspec.Struct, frozen=True):
     failed_tests: tuple[FailedTest, ...] = ()  # it begins with `tests`, less those that passed a retry
     has_more_tests: bool = False  # than `failed_tests` has room for
     installed: Installed = msgspec.field(default_factory=Installed)
+    stack_traces: tuple[str, ...] = ()  # pytest has printed them for the first key line.
 
     def summary(self) -> dict[str, Any]:
         """The object that `aggregator ci analyze --json` prints."""
         fields: dict[str, Any] = msgspec.to_builtins(self)
-        inner = ("reason", "style_report", "fix", "failed_tests", "has_more_tests", "installed")
+        inner = (
+            "reason",
+            "style_report",
+            "fix",
+            "failed_tests",
+            "has_more_tests",
+            "installed",
+            "stack_traces",
+        )
         return {key: fields[key] for key in fields if key not in inner}
 
 
@@ -95,7 +106,8 @@ class _Step:
         self.part = "script" if title else "output"  # between them are the settings
         self.tests = FailedTests()
         self.build = Build()
-        self.clues = Clues(own, on_line=partial(_on_line, self.tests, self.build))
+        self.traces = PytestTraces()
+        self.clues = Clues(own, on_line=partial(_on_line, self.tests, self.build, self.traces))
         self.has_exited = False  # with a status other than 0
         self.was_killed = False
         self.after_error: int | None = None  # lines since the last `##[error]`
@@ -121,10 +133,13 @@ class _Step:
         return 2 if self.has_exited or self.after_error <= LAST_LINES else 1
 
 
-def _on_line(tests: FailedTests, build: Build, line: Line, text: str, form: Form | None) -> None:
+def _on_line(
+    tests: FailedTests, build: Build, traces: PytestTraces, line: Line, text: str, form: Form | None
+) -> None:
     """A method of `_Step` would form a cycle, which keeps the lines of ended steps in memory."""
     tests.add(line, text, form)
     build.add(line, text)
+    traces.add(text)
 
 
 class Analyzer:
@@ -259,8 +274,9 @@ class Analyzer:
             reason=_explain(best, detail),
             style_report=tuple(step.clues.style_report) if category in _OF_STYLE else (),
             fix=own.fix if own else True,
-            failed_tests=tuple(_describe_test(*each) for each in tests[:TESTS]),
+            failed_tests=tuple(_describe_test(*each, step.traces) for each in tests[:TESTS]),
             has_more_tests=has_more or len(tests) > TESTS,
+            stack_traces=step.traces.find(best.line.bare),
         )
 
 
@@ -294,12 +310,11 @@ def _choose_key_lines(best: Clue, detail: Line | None, ranked: list[Clue]) -> di
     return chosen
 
 
-def _describe_test(name: str, named: Line, report: Report) -> FailedTest:
+def _describe_test(name: str, named: Line, report: Report, traces: PytestTraces) -> FailedTest:
     head = report.head if report.key_line else named
     shown = {line.number: line.text for line in [head, *_hide_keys(report.lines)]}
-    return FailedTest(
-        name, report.key_line or named.bare, report.reason, "\n".join(_join(shown)).strip("\n")
-    )
+    key_line, excerpt = report.key_line or named.bare, "\n".join(_join(shown)).strip("\n")
+    return FailedTest(name, key_line, report.reason, excerpt, traces.find(key_line))
 
 
 def _shorten(text: str) -> str:

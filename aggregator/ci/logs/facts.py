@@ -22,6 +22,7 @@ class JobFacts(msgspec.Struct, frozen=True, kw_only=True):
     fix: bool = True  # False: a pattern of the operator forbids a pull request
     style_report: tuple[str, ...] = ()
     since_green: SinceGreen | None = None
+    stack_traces: tuple[str, ...] = ()  # from `PytestTraces`
 
     @property
     def message(self) -> str:

@@ -210,6 +210,7 @@ def describe_job(run: Run, job: Job, log: Analysis | str) -> JobFailure:
         advice=log.advice,
         fix=log.fix,
         style_report=log.style_report,
+        stack_traces=log.stack_traces,
         key_lines=tuple(line[: limits.LOG_LINE_CHARS] for line in lines),
         tests=tuple(test[: limits.NAME_CHARS] for test in log.tests[:TESTS]),
     )

@@ -65,6 +65,7 @@ class FailedJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     earlier_seconds: tuple[int, ...] = ()  # that it took in the last green runs; only after a time-out
     fix: bool = True  # these two as in `Analysis`
     style_report: tuple[str, ...] = ()
+    stack_traces: tuple[str, ...] = ()  # from `PytestTraces`
     title: str = ""  # of a manual run that has one of its own
     runner: str = ""  # as in `Job`
     since_green: SinceGreen | None = None

@@ -239,7 +239,7 @@ def _narrow(failure: JobFailure, tests: Sequence[_Test]) -> JobFailure:
     if set(names) == set(failure.job.tests) and len(failed) >= len(failure.failed_tests):
         return failure
     lines = tuple((each.line or each.name)[: limits.LOG_LINE_CHARS] for each in failed[:KEY_LINES])
-    job = replace(failure.job, tests=names, key_lines=lines)
+    job = replace(failure.job, tests=names, key_lines=lines, stack_traces=failed[0].stack_traces)
     if names[:1] != failure.job.tests[:1]:  # the category came from the first test
         job = replace(job, category="test_failure", advice=ADVICE["test_failure"])
     excerpt = failed[0].excerpt or failure.excerpt

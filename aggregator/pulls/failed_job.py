@@ -6,12 +6,13 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from aggregator.ci.logs.facts import JobFacts, read_facts
+from aggregator.ci.logs.pytest_traces import PytestTraces
 from aggregator.ci.logs.record import key_line_of
 from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, is_workflow
 from aggregator.output.categories import CATEGORIES, is_plain_key_error, match_rule
 from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.proposing.restraint import why_manual
-from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
+from aggregator.records.record import ErrorRecord, parse_traceback
 
 FIX_IS_OFF = "its entry in the file of ci.patterns has `fix = false`"
 
@@ -19,7 +20,6 @@ _WORKSPACE = re.compile(r"^(?:(?:file://)?(?:[/~].*?)?/_{0,2}w(?:ork)?/([^/]+)/\
 _PLACE = re.compile(
     r'File "([^"]+)", line (\d+)|(?<!\S)(\S*(?:Dockerfile[\w.-]*|\.[a-z]{1,5}))(?::\[?|\()(\d+)'
 )
-_PYTEST = re.compile(r"^(\S+\.py):\d+: in .*\n(?:    .*\n)*E +(\w+Error): (.*)", re.MULTILINE)
 _JEST = re.compile(r"(Cannot find module '[^']+') from '([^']+)'")
 
 
@@ -28,16 +28,21 @@ def find_program_errors(record: ErrorRecord, facts: JobFacts) -> Iterator[ErrorR
     output = "\n".join(record.logs)
     if facts.kind == "invalid":  # GitHub does not say why; the fixer for tabs looks at the file itself
         yield ErrorRecord(message=f'found character that cannot start any token in "{facts.workflow}"')
-    if trace := parse_traceback(output):
-        message, *messages = trace.messages
-        yield ErrorRecord(message=message, messages=messages, exceptions=trace.exceptions)
-    if found := _PYTEST.search(output):
-        yield ErrorRecord(
-            message=found[3], exceptions=[ExceptionInfo(found[2], frames=[Frame(file=found[1])])]
-        )
+    for text in (output, *(facts.stack_traces or _read_excerpt(record))):
+        if trace := parse_traceback(text):
+            message, *messages = trace.messages
+            yield ErrorRecord(message=message, messages=messages, exceptions=trace.exceptions)
     if found := _JEST.search(output):
         yield ErrorRecord(message=f"{found[1]}\nRequire stack:\n- {found[2]}")
     yield ErrorRecord(message=key_line_of(record), logs=record.logs)
+
+
+def _read_excerpt(record: ErrorRecord) -> tuple[str, ...]:
+    """A record has no stack traces if an older node made it, or if its key line is not an exception."""
+    traces = PytestTraces()
+    for line in record.logs:
+        traces.add(line.strip())
+    return traces.find()
 
 
 def locate_job(record: ErrorRecord, files: Mapping[str, str]) -> ErrorRecord:

@@ -12,7 +12,7 @@ from aggregator.pulls.failed_job import find_program_errors
 from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers.ci.code_style import repair_style
 from aggregator.pulls.fixers.ci.removed_step import restore_step
-from aggregator.pulls.fixers.ci.runner_needs import find_missing
+from aggregator.pulls.fixers.ci.runner_needs import find_missing, require_listed
 from aggregator.pulls.fixers.ci.workflow import repair_workflow
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.fixers.executable import make_executable
@@ -65,6 +65,8 @@ def search_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         if fix and (fix.closes or not facts):  # an example of a variable makes no job green
             return fix
     if facts and (fix := repair_workflow(facts, "\n".join(record.logs), checkout)):
+        if fix.fixer == "workflow-install":
+            require_listed(facts, _find_errors(record), checkout.files)
         return fix
     if refusals:
         raise refusals[0]

@@ -1,11 +1,14 @@
 """Which package or permission a failed CI job lacks. A new step gets its names from our tables, never from the log."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from aggregator.ci.logs.facts import JobFacts
+from aggregator.pulls.files.sources import is_run
+from aggregator.pulls.fix import NoFix, find_files, is_about_packages, is_for_development
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS
+from aggregator.records.record import ErrorRecord
 
 
 def _table(text: str) -> dict[str, str]:
@@ -35,6 +38,9 @@ _COMMAND = re.compile(
     r"|^make\S*: ([\w+-]+): (?:No such file|Command not found)"
 )
 _MODULE = re.compile(r"No module named '?(\w+)'?$")
+_PYTHON_LIST = re.compile(
+    r"(?m)\Arequirements|^dependencies\b|poetry\.dependencies|install_requires|^\[packages"
+)
 _OWN_ENVIRONMENT = re.compile(
     r"\b(?:uv|poetry|pipenv|pdm|hatch|pixi) run|\b(?:tox|nox|venv|activate|conda|pip3? install)\b"
 )
@@ -130,6 +136,23 @@ def choose_installation(
     if re.search(rf"(?i)(?:install\b[^{{}}]*[ '\"]|setup-){re.escape(package)}(?![\w-])", earlier):
         return None
     return {"name": f"Install {package}", **condition, "run": run}
+
+
+def require_listed(facts: JobFacts, errors: Iterable[ErrorRecord], files: Mapping[str, str]) -> None:
+    """Raises `NoFix` if the program itself needs the missing module, and its lists of dependencies lack it."""
+    module = find_missing(facts)
+    paths = (path for path in files if is_about_packages(path) and not is_for_development(path))
+    lists = "\n".join(filter(_PYTHON_LIST.search, (f"{path}\n{files[path]}" for path in paths)))
+    listed = re.findall(r"[\w-]+", lists.lower().replace("_", "-"))
+    if not listed or list_providers(module).intersection(listed):
+        return
+    for error in (each for each in errors if each.type_name == "ModuleNotFoundError"):
+        own = [*filter(None, find_files((frame.file for frame in error.exceptions[0].frames), files))]
+        if own and is_run(own[-1], error, files):
+            raise NoFix(
+                f"`{own[-1]}` needs `{module}`, so installing it only in CI would hide the error: "
+                "add its package to the project's dependencies"
+            )
 
 
 def _find_distribution(module: str, files: Mapping[str, str]) -> str | None:

@@ -142,6 +142,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     toolbox: Toolbox | None = None
     fallback_note: str = ""  # The description gets this note if `check` cannot run and is replaced.
     is_second_turn: bool = False  # The engine corrects its own change, which is in `changes`.
+    red_draft: tuple[Change, ...] | None = None  # A round repairs these changes, on which CI has failed.
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -197,6 +198,7 @@ class Checked(msgspec.Struct, frozen=True):
     proof: Proof | None = None  # It is set only if an engine's fix has passed its check.
     failures: tuple[tuple[str, str], ...] = ()  # Each pair has a failed test's name and its message.
     usage: str = ""  # Our agent reports what it has spent, but only if it can afford another turn.
+    is_unproven: bool = False  # The change breaks no test, but only a run of CI can prove it.
 
 
 def hash_blob(content: bytes) -> str:

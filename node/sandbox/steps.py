@@ -7,6 +7,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.logs.own_commands import OWN
+from aggregator.ci.workflows import is_workflow
 from aggregator.commands import Command
 from aggregator.pulls.checks.comparison import (
     CheckRun,
@@ -17,7 +18,8 @@ from aggregator.pulls.checks.comparison import (
     why_cannot_run,
 )
 from aggregator.pulls.checks.judge import why_doubt
-from aggregator.pulls.checks.proof import Runs, has_run, weigh_old_tests, weigh_proof
+from aggregator.pulls.checks.proof import Runs, has_run, weigh_old_tests
+from aggregator.pulls.checks.unproven import misses_ci_failure, passes_check, weigh_change
 from aggregator.pulls.files.scratch import find_scratch
 from aggregator.pulls.fix import Change, Checked, Checkout, Comparison, Fix, is_about_packages
 from aggregator.pulls.fixers.engine import complete_task
@@ -69,7 +71,9 @@ async def check_fixer(sandbox: Connection, fix: Fix, extra: tuple[Command, ...])
 
 
 def select_tests(fix: Fix, changes: tuple[Change, ...]) -> tuple[Change, ...]:
-    return tuple(each for each in changes if fix.tests and re.search(fix.tests, each.path))
+    """A workflow is not a test, even if its name is `test.yml`."""
+    others = (each for each in changes if not is_workflow(each.path))
+    return tuple(each for each in others if fix.tests and re.search(fix.tests, each.path))
 
 
 async def check_engine(
@@ -89,7 +93,10 @@ async def check_engine(
             nothing, cannot_run=why, check=check, tests_run=count, output_before=baseline.output
         )
     notes = () if check == fix.check else (fix.fallback_note,)
-    fix = replace(fix, task=complete_task(fix, check, list(baseline.red)), check=(*check, *extra))
+    needs_ci = await trio.to_thread.run_sync(misses_ci_failure, baseline, fix.reported)
+    fix = replace(
+        fix, task=complete_task(fix, check, list(baseline.red), needs_ci), check=(*check, *extra)
+    )
     if check[0] in fix.other_checks:  # those before it cannot run
         fix = replace(fix, other_checks=fix.other_checks[fix.other_checks.index(check[0]) + 1 :])
     reserve = LATER_RUNS * baseline.seconds + RESERVE * sandbox.seconds
@@ -212,7 +219,8 @@ async def compare_change(
     after = await sandbox.run_tests(fix.check, usable_seconds(sandbox))
     runs = Runs(baseline, before, after)
     comparison = await trio.to_thread.run_sync(compare_runs, *runs, fix.reported)
-    passed = after.succeeded and not (comparison and comparison.broken)
+    succeeded = await trio.to_thread.run_sync(passes_check, checked, runs, fix, checkout.files)
+    passed = succeeded and not (comparison and comparison.broken)
     checked = replace(
         checked,
         failed_before=not passed or is_proven(*runs, comparison),
@@ -224,8 +232,7 @@ async def compare_change(
     )
     if passed:
         checked = await check_old_tests(sandbox, fix, checkout, runs, checked)
-    if passed and checked.failed_before:
-        checked = await trio.to_thread.run_sync(weigh_proof, checked, runs, fix.reported, checkout.files)
+        checked = await trio.to_thread.run_sync(weigh_change, checked, runs, fix, checkout.files)
     return checked, after
 
 

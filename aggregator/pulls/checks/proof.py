@@ -52,10 +52,7 @@ def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping
         error = list_names([reported.crashes[0].type]) if reported.crashes else "error"
         about = f" (the crash is about {list_names(reported.properties)})" if reported.properties else ""
         doubts.append(f"no test failed with the reported {error} before the change{about}")
-    if paths := find_silencing(checked.changes, files):
-        doubts.append(
-            f"it may hide the error: a new handler in {list_names(paths, 1)} only passes, logs or returns a constant"
-        )
+    doubts += doubt_handlers(checked.changes, files)
     if names := find_empty_tests(checked.changes, files):
         subject = "tests" if len(names) > 1 else "test"
         doubts.append(
@@ -72,6 +69,14 @@ def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping
         is_weak=misses_error or bool(names),
     )
     return replace(checked, doubts=tuple(doubts), proof=proof)
+
+
+def doubt_handlers(changes: Sequence[Change], files: Mapping[str, str]) -> tuple[str, ...]:
+    if not (paths := find_silencing(changes, files)):
+        return ()
+    return (
+        f"it may hide the error: a new handler in {list_names(paths, 1)} only passes, logs or returns a constant",
+    )
 
 
 def _list_repaired(checked: Checked) -> tuple[str, ...]:

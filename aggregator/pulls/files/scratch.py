@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from aggregator.pulls.checks.comparison import TEST_PATH, is_test
+from aggregator.pulls.checks.unproven import is_build_file
 from aggregator.pulls.fix import Change, is_about_packages
 
 _LEFTOVER = re.compile(
@@ -47,6 +48,12 @@ def find_scratch(
         likely -= {
             path for path in likely if is_test(path, texts[path])
         }  # the only test has an odd name
+    # The check cannot notice that a workflow or an image lacks a file.
+    builds = {
+        path for path in texts.keys() - certain if is_build_file(path) and not _SCRATCH.search(path)
+    }
+    named = {word.removeprefix("./") for path in builds for word in texts[path].split()}
+    likely -= builds | {path for path in likely & named if not _OUTPUT.search(path)}
     users = [
         text
         for path, text in {**files, **texts}.items()

@@ -1,6 +1,7 @@
 """Let a program of the operator's choice repair an error: a coding agent, or a script.
 
 It has to write a test too. The test must fail without the rest of the change, so the proposal proves that it helps.
+`checks/unproven.py` has the exception for workflows and Dockerfiles.
 """
 
 import json
@@ -73,6 +74,11 @@ _LOG_CHARS = 20_000
 
 _RUN_ENGINE = '"$@" "$TMPDIR/error.md"'
 _RUNS = "This command runs the tests: "
+_ADD_TEST = "3. Add a test"
+_ADD_TEST_UNLESS_BUILD = """\
+3. The tests here do not show this CI failure, and you can neither run a workflow nor build an image.
+   If the cause is in a workflow or Dockerfile, repair it there and add no test, because only CI can prove that change.
+   For any other change, add a test"""
 _RED = "\nThese tests fail before your change. Leave them alone unless this error is their cause:\n\n```json\n{}\n```\n"
 _NAMES = 20  # of red tests in the task, and of lines of an issue that may be its error
 _SHORTEST, _LONGEST = 12, 80  # characters by which an error is recognised
@@ -163,10 +169,15 @@ def _find_places(errors: Iterable[ErrorRecord], files: Mapping[str, str]) -> tup
     return tuple(dict.fromkeys((path, confirm_line(path, frame)) for path, frame in found))
 
 
-def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str]) -> str:
-    """The task with the check that could run, and with the tests that failed in it."""
+def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str], needs_ci: bool = False) -> str:
+    """The task with the check that could run, and with the tests that failed in it.
+
+    `needs_ci`: the error is a CI failure that this check does not show.
+    """
     planned, used = (_RUNS + "\n".join(map(show, each)) for each in (fix.check, check))
     task = fix.task.replace(planned, used, 1)
+    if needs_ci:
+        task = task.replace(_ADD_TEST, _ADD_TEST_UNLESS_BUILD, 1)
     return task + _RED.format(json.dumps(_redact([*red[:_NAMES]]), indent=2)) if red else task
 
 

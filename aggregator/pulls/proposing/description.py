@@ -32,6 +32,10 @@ NAMES = 20  # One list in a description names at most this many tests or files.
 FILES = 10  # A description or a record names at most this many files.
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 _APPROVAL_CHARS = 8_000  # An escaped explanation must fit into one comment with the longest diff.
+_UNPROVEN = (
+    "**This change is unproven.** It breaks no test, but the check does not show the CI failure. "
+    "Before you merge, make sure that the failed job has passed with the change."
+)
 
 # Our agent names itself like this: `anthropic/claude-sonnet-5-5, 4 steps, $0.03`. A model that failed comes before it.
 _AUTHOR = re.compile(
@@ -104,7 +108,9 @@ def describe_origin(fix: Fix, checked: Checked, is_approved: bool = False) -> It
 def describe_check(fix: Fix, checked: Checked, extra: Sequence[Command] = ()) -> Iterator[Paragraph]:
     """The evidence that the change works. `extra`: the operator's commands, which have passed, too."""
     proof = checked.proof
-    if proof:
+    if checked.is_unproven:
+        yield Paragraph(_UNPROVEN)
+    elif proof:
         yield _introduce(prose(redact_public(proof.sentence)).removesuffix("."), proof.failure)
         yield Paragraph(_describe_success(proof, checked))
     elif fix.check:

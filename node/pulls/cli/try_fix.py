@@ -336,7 +336,7 @@ def describe_result(fix: Fix, checked: Checked) -> Iterator[str]:
         yield list_names("From red to green", comparison.repaired)
         yield list_names("Red before the change, too", comparison.still_red)
         yield list_names("Now skipped or gone", comparison.lost)
-    elif fix.check and checked.passed_after:
+    elif fix.check and checked.passed_after and not checked.is_unproven:
         yield "The check fails without the change, and passes with it."
     yield list_names("Removed files", [each.path for each in checked.changes if each.removed])
     yield list_names("Scratch files that stay out", checked.left_out)

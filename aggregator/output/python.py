@@ -31,7 +31,8 @@ _FRAME = re.compile(
 )
 _NAMED = re.compile(r"^(?P<module>[\w.]{1,256}):(?P<function>[\w.<>]{1,256})$")
 _RAISED = re.compile(
-    r"^(?P<type>[^\W\d][\w.<>]{0,255}(?:(?<=RayTaskError)\(\w{1,99}\))?)(?::(?: |$)(?P<message>.*))?$",
+    r"^(?P<type>[^\W\d][\w.<>]{0,255}(?:(?<=RayTaskError)\(\w{1,99}\))?)"
+    r"(?::(?: |$|(?=\n))(?P<message>.*))?$",  # The journal removes the space at the end of a line.
     re.DOTALL,
 )
 # A group has a margin. Each of its members has one that is two columns further right.

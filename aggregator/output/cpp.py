@@ -19,6 +19,9 @@ _GAP_LINES = 6  # So many unknown lines may stand before a line of `_DETAIL`.
 _ABORTED = f"{faulthandler.START}Aborted"
 _WATCHDOG_PREFIX = re.compile(f"^{_WATCHDOG}{{1,4}}")
 _HEAD = re.compile(rf"^{START}([^']{{1,999}})'$")
+_TYPE = re.compile(
+    rf"{START}(?!terminate )([\w(](?:(?!: )[^']){{0,999}}?)(?='|terminate called|  what|\[(?!abi)|$)"
+)
 _PIECE = re.compile(rf"{START}|terminate called recursively| {{0,2}}what\(\): {{0,2}}|{_ABORTED}")
 _DETAIL = re.compile(
     r"^frame #\d|^Exception raised from "  # PyTorch
@@ -35,14 +38,13 @@ def is_start(line: str) -> bool:
 def read_cpp(lines: list[str], start: int) -> Read:
     """The lines include the stacks that are printed for the abort, because those are no errors of their own."""
     lines[start] = lines[start][lines[start].index(START) :]
-    name = _read_first_piece("\n".join(lines[start : start + 2])).partition("'")[0]
+    name = _TYPE.search(lines[start])
     if not name:
         return None, start + 1
-    raised, end = Raised(_remove_repeats(name)), start + 1
+    raised, end = Raised(_remove_repeats(name[1])), start + 1
     if (what := _find_what(lines, start, raised.type)) is not None:
-        raised.message, end = _read_message(lines, what)
-    if raised.message in ("", raised.type):
-        raised.message = "uncaught C++ exception"
+        raised.message, end = _read_message(lines, what, raised.type)
+    raised.message = raised.message or "uncaught C++ exception"
     raised.type = raised.type.replace("__cxx11::", "")  # Only the compiler uses this namespace.
     return raised, _skip_details(lines, end)
 
@@ -57,18 +59,25 @@ def _find_what(lines: list[str], start: int, type_name: str) -> int | None:
     return None
 
 
-def _read_message(lines: list[str], what: int) -> tuple[str, int]:
-    """Nothing marks the end of a message, so a second line counts only if the first line leads up to it."""
-    message, end = _read_first_piece(lines[what].partition(WHAT)[2]), what + 1
-    if message.endswith(":") and end < len(lines) and not _begins_other_output(lines[end]):
-        message, end = f"{message} {_read_first_piece(lines[end])}".strip(), end + 1
-    if lines[what].count(WHAT) > 1:
+def _read_message(lines: list[str], what: int, type_name: str) -> tuple[str, int]:
+    """Nothing marks the end of a message, so a further line counts only if the text so far leads up to it."""
+    text, end = lines[what].partition(WHAT)[2], what + 1
+    if text.strip() == type_name:  # `std::bad_alloc` only repeats its name.
+        return "", end
+    message = _read_first_piece(text, type_name)
+    for line in lines[end : end + _GAP_LINES]:
+        if message[-1:] not in ("", ":") or _begins_other_output(line) or "Aborted" in line:
+            break
+        message, end = f"{message} {_read_first_piece(line, type_name)}".strip(), end + 1
+    if WHAT in text:
         message = _remove_repeats(message)
     return _WATCHDOG_PREFIX.sub("", message), end
 
 
-def _read_first_piece(text: str) -> str:
-    pieces = (each.strip() for line in text.split("\n") for each in _PIECE.split(line))
+def _read_first_piece(text: str, type_name: str) -> str:
+    """Leave out the pieces that other ranks have written into the line."""
+    stray = rf"^(?:{re.escape(type_name)}|')+(?=$|\[(?:PG|Rank) )"
+    pieces = (re.sub(stray, "", each.strip()) for each in _PIECE.split(text))
     return next(filter(None, pieces), "")
 
 

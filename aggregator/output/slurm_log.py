@@ -55,9 +55,8 @@ class SlurmEndings:
     def __init__(self) -> None:
         self._endings = deque[_Ending](maxlen=ENDINGS)  # the newest first
         self._round = 0
-        self._traces = deque[tuple[str, int]](
-            maxlen=EXIT_LINES
-        )  # Each has its source and its last line.
+        # Each stack trace has its source, its last line, and whether it is a C++ exception.
+        self._traces = deque[tuple[str, int, bool]](maxlen=EXIT_LINES)
 
     def fold(self, findings: Sequence[Finding]) -> list[Finding]:
         """A consequence that an earlier call has returned counts too, because nothing waits for a kill."""
@@ -68,20 +67,20 @@ class SlurmEndings:
             if notice and self._add(notice, finding):
                 if notice.end in KILLS:
                     self._remove_complaints(kept)
-                is_explained = notice.end is End.EXIT and self._follows_trace(finding)
-                if notice.end is not End.CANCELLED and not is_explained:
+                if notice.end is not End.CANCELLED and not self._follows_trace(finding, notice):
                     kept.append(_name(finding._replace(trace=None), notice))
             if (finding.trace or not notice) and not self._is_consequence(finding):
                 kept.append(finding)
                 if finding.trace:
-                    self._traces.append((finding.source, finding.last))
+                    self._traces.append((finding.source, finding.last, finding.trace.is_abort))
         return kept
 
-    def _follows_trace(self, finding: Finding) -> bool:
-        """Whether a stack trace has just said why the task exits."""
+    def _follows_trace(self, finding: Finding, notice: Notice) -> bool:
+        """Whether a stack trace has just said why the task exits or aborts."""
         return any(
             finding.number - last <= EXIT_LINES and is_one_program(source, finding.source)
-            for source, last in self._traces
+            for source, last, is_abort in self._traces
+            if notice.end is End.EXIT or (is_abort and notice.signal == "Aborted")
         )
 
     def _remove_complaints(self, kept: list[Finding]) -> None:

@@ -131,6 +131,8 @@ class SupervisedFailures:
                 kept.pop(id(other.finding), None)
                 if other.has_hung and id(best.finding) in kept:
                     kept[id(best.finding)] = _add_frames(best.finding, other.finding)
+            elif report.finding.trace and report.finding.trace.is_abort:  # It may be a worker of vLLM.
+                self._failures.append([report._replace(supervisor="vllm", rank=0)])
         self._waiting = [
             report
             for report in self._waiting[-FAILURES:]

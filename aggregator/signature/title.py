@@ -77,6 +77,7 @@ _CLUTTER: tuple[tuple[str, re.Pattern[str], str], ...] = (
         "failed: ",
     ),
     (" (/", re.compile(r" \(/[^()]{1,400}+\)\Z"), ""),  # the file of a module
+    ("WorkNCCL(", re.compile(r"(?<=WorkNCCL\()SeqNum=\d{1,20}, "), ""),  # The operation must fit.
     (", ", FROM_MYSQL, r"\1\2"),
 )
 _MAP = re.compile(r"\{[^{}]{0,400}+:[^{}]{0,400}+\}")

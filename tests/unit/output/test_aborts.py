@@ -61,6 +61,8 @@ def test_a_real_launcher_fails_with_the_cause(file, errors):
     output = "".join(line for line in text.splitlines(keepends=True) if "[launch.py:" in line)
     assert execute(text.removesuffix(output), output) == execute("", text, is_mixed=True) == errors[-1]
     assert follow(text) == errors
+    in_journal = "\n".join(line.rstrip() for line in text.splitlines() if line.strip())
+    assert (execute(in_journal), follow(in_journal)) == (errors[-1], errors)
 
 
 @pytest.mark.parametrize(
@@ -74,6 +76,11 @@ def test_a_real_launcher_fails_with_the_cause(file, errors):
         (f"{START}std::runtime_error'\nterminate called recursively\n  what():  no vertices\n", MESH),
         (f"{START * 2}{'std::runtime_error' * 2}'\n'\n{'  what():  ' * 2}{'no vertices' * 2}\n\n", MESH),
         (f"{START}std::runtime_error{START}'\nstd::runtime_error'\n  what():  no vertices\n", MESH),
+        (throw(message="\nno vertices"), MESH),
+        (throw(message="std::runtime_error'\nstd::runtime_error[Rank 3] no vertices"), MESH),
+        (throw() + "srun: error: gpu-7: tasks 0-1: Aborted (core dumped)\n", MESH),
+        (throw() + PYTHON.replace("ValueError", "vllm.v1.engine.exceptions.EngineDeadError"), MESH),
+        (throw(message="") + "Aborted\n", "std::runtime_error: uncaught C++ exception"),
         (f"{START}int'\n", "int: uncaught C++ exception"),
         (throw("std::bad_alloc", "std::bad_alloc"), "std::bad_alloc: uncaught C++ exception"),
         (throw("a::__cxx11::B<int>", "bad config:\n  no width"), "a::B<int>: bad config: no width"),
@@ -108,6 +115,7 @@ def test_ranks_and_numbers_do_not_split_a_timeout():
         text = f"{logged}{reason}\n{logged}{what}\n" + throw("c10::DistBackendError", what)
         (error,) = follow(text)
         assert error == execute(text + "srun: error: gpu-7: tasks 0-3: Aborted\n")
+        assert "ALLREDUCE" in sign(ErrorRecord(message=error.partition(": ")[2])).title
         signatures.add(sign(ErrorRecord(message=error)).name)
     assert len(signatures) == 1
 

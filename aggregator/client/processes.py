@@ -21,9 +21,7 @@ _MAX_PROCESSES = 1_000
 _INPUT = 0
 _SHELLS = ("sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "zsh")
 _GPU_MONITORS = ("nvidia-smi", "amd-smi", "dcgmi")
-_ONLY_WAITS = re.compile(
-    r"(?:[\w/]{0,99}/)?(?:tail\0|sleep\0inf)"
-)  # The work is done in the background.
+_ONLY_WAITS = re.compile(r"(?:[\w/]{0,99}/)?(?:tail\0|sleep\0inf)")
 _KEYBOARD_SIGNALS = 1 << (signal.SIGINT - 1) | 1 << (signal.SIGQUIT - 1)
 # These are the indexes of fields in /proc/PID/stat, after the program's name.
 _STATE, _START_TICKS, _IGNORED_SIGNALS = 0, 19, 30
@@ -66,13 +64,19 @@ def _list_workers(parent: int, seconds: float) -> list[int]:
 
 
 def _runs_in_foreground(pid: int, seconds: float) -> bool:
-    """Whether a process, or the last command of a shell, is a program that has run for nearly `seconds`."""
+    """Whether a process, or the last command of a shell, has had a pipe as its output for nearly `seconds`."""
     while _is_shell(pid):
         children = _list_children(pid)
         if not children or _is_background_job(children[-1], pid):
             return False
+        # A background job may handle the signals itself, as `timeout` does, but it also loses its input.
+        if _has_no_input(children[-1]) and not _has_no_input(pid):
+            return False
+        if any(map(_only_waits, children)):
+            return False
         pid = children[-1]
-    if not (ticks := _read_stat(pid, _START_TICKS)) or _ONLY_WAITS.match(_read(f"/proc/{pid}/cmdline")):
+    ticks = _read_stat(pid, _START_TICKS)
+    if not ticks or _only_waits(pid) or not _find_pipes(pid, OUTPUT):
         return False
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(ticks) / os.sysconf("SC_CLK_TCK")
     return age >= 0.9 * seconds  # A loop that polls a background job has only young processes.
@@ -82,6 +86,15 @@ def _is_background_job(pid: int, parent: int) -> bool:
     """A script starts its background jobs with SIGINT and SIGQUIT ignored."""
     own, inherited = (int(_read_stat(each, _IGNORED_SIGNALS) or 0) for each in (pid, parent))
     return bool(own & ~inherited & _KEYBOARD_SIGNALS)
+
+
+def _has_no_input(pid: int) -> bool:
+    return _read_link(f"/proc/{pid}/fd/{_INPUT}") == os.devnull
+
+
+def _only_waits(pid: int) -> bool:
+    """A script that runs `tail -f` or `sleep infinity` does its work in the background."""
+    return bool(_ONLY_WAITS.match(_read(f"/proc/{pid}/cmdline")))
 
 
 def _is_in_pipeline(pid: int, last: int, shell: int) -> bool:

@@ -4,6 +4,7 @@ The comparison is optional. If a request fails or a log has expired, the result 
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 
 from aggregator.ci.calls import AnalyzeLog, ListJobs, ReadRun
@@ -15,6 +16,7 @@ from aggregator.github import Compute, Failure, Steps, ask
 from aggregator.state.ci import SinceGreen
 
 _NAMED_PACKAGES = 10
+_GREEN_RUNS = 5  # Each costs a request, until one of them has run the job.
 
 
 class LastGreen:
@@ -28,35 +30,41 @@ class LastGreen:
 
     def compare(self, failures: Sequence[JobFailure]) -> Steps[SinceGreen]:
         """`failures` are the jobs of one error. Reads at most one log, and raises no failure."""
-        failures = [each for each in failures if each.installed.versions]
-        try:
-            runs = (yield from self._choose_runs()) if failures else []
-            for green in runs:
+        latest = SinceGreen((self._earlier[-1].commit if self._earlier else "", self._red.commit))
+        # An equal commit is innocent only if the green run has not skipped the job.
+        failures = [each for each in failures if each.installed.versions or latest.is_same_commit]
+        if not failures:
+            return latest
+        with suppress(Failure):  # The issue must not wait for the comparison.
+            for green in (yield from self._choose_runs()):
                 for failure in failures:
-                    if job := (yield from self._find_job(green, failure.job.job)):
-                        return (yield from self._compare_logs(green, job, failure))
-        except Failure:
-            pass  # The issue must not wait for the comparison.
-        return SinceGreen((self._earlier[-1].commit if self._earlier else "", self._red.commit))
+                    if jobs := (yield from self._find_passed(green, failure.job.job)):
+                        return (yield from self._compare_logs(green, jobs, failure))
+            if latest.is_same_commit:
+                return SinceGreen(("", self._red.commit))
+        return latest
 
     def _choose_runs(self) -> Steps[list[Run]]:
-        """A push may skip the jobs of a nightly run, so the last green run of the same event is the second choice."""
+        """Many pushes may skip the jobs of a nightly run, so the last green run of the same event is included."""
         red = self._red
         if red.attempt > 1:
             previous = yield from ask(ReadRun(red.repository, red.id, red.attempt - 1))
             if previous and previous.is_green:
                 return [previous]
         alike = [each for each in self._earlier if each.event == red.event]
-        return self._earlier[-1:] + alike[-1:]
+        return [*reversed(self._earlier[-_GREEN_RUNS:]), *alike[-1:]]
 
-    def _find_job(self, green: Run, name: str) -> Steps[Job | None]:
-        """Jobs that share a name differ in matrix values that GitHub does not show, so none of them is chosen."""
+    def _find_passed(self, green: Run, name: str) -> Steps[list[Job]]:
         if green not in self._jobs:
             self._jobs[green] = (yield from ask(ListJobs(green))) or ()
         jobs = [each for each in self._jobs[green] if each.name == name]
-        return jobs[0] if len(jobs) == 1 and jobs[0].conclusion == "success" else None
+        return jobs if all(each.conclusion == "success" for each in jobs) else []
 
-    def _compare_logs(self, green: Run, job: Job, failure: JobFailure) -> Steps[SinceGreen]:
+    def _compare_logs(self, green: Run, jobs: Sequence[Job], failure: JobFailure) -> Steps[SinceGreen]:
+        """Jobs that share a name differ in matrix values that GitHub does not show, so they are not compared."""
+        if len(jobs) > 1 or not failure.installed.versions:
+            return SinceGreen((green.commit, self._red.commit))
+        (job,) = jobs
         if job not in self._installed:
             log = yield from ask(
                 AnalyzeLog(green.repository, job, partial(Analyzer, ()), is_optional=True)

@@ -117,6 +117,7 @@ class Tracker:
             job.id: spot_of(run, job, has_step=bool(steps[job.id])) for job in jobs if job.id in steps
         }
         commits = self._find_commits(run, examined.siblings, is_first)
+        has_green_sibling = any(each.is_green and each.number < run.number for each in examined.siblings)
         for group, parts in _by_group(examined.failures, examined.found).items():
             error = self.errors.get(group) or CiError(run.repository, run.workflow)
             failed = [(failure.id, failure.job.job) for failure, _ in parts]
@@ -126,8 +127,9 @@ class Tracker:
                 own = {job: each._replace(needs_event=True) for job, each in spots.items()}
                 tests = tests._replace(starts=())
             since = parts[0][1].since_green
-            # The packages may come from another green run, and the issue must link that run's commit.
-            compared = since.commits if since.packages and not (error.red or is_first) else commits
+            # The latest green run may have skipped the job, so the comparison may know a better commit.
+            is_better = not error.red and (since.commits[0] or has_green_sibling)
+            compared = (since.commits[0], commits[1]) if is_better else commits
             new = flaky.add_failure(error, run, failed, compared, own, tests)
             if new.red and not error.red:
                 new = flaky.add_packages(new, since)

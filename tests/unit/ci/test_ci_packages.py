@@ -168,6 +168,22 @@ def test_nightly_job_is_not_compared_with_a_push_that_lacks_it(ci):
     assert ci.error.since_green == SinceGreen(("1" * 40, "2" * 40), ("a 1 → 3",))
 
 
+def test_green_push_that_skipped_the_job_is_passed_over(ci):
+    ci.play("success", installed("a-1"))
+    ci.play("success", installed("a-2"), names=("docs",))
+    ci.play("failure", failed("a-3"))
+    assert ci.error.packages == ("a 1 → 3",)
+
+
+@pytest.mark.parametrize("log", [failed("a-1"), step("tox", FAILURE)], ids=["versions", "no versions"])
+@pytest.mark.parametrize(("first_job", "green"), [("nightly", "1" * 40), ("lint", "")])
+def test_commit_is_not_cleared_by_a_green_run_that_skipped_the_job(ci, log, first_job, green):
+    ci.play("success", installed("a-1"), names=(first_job,))
+    ci.play("success", installed("a-1"), names=("lint",))
+    ci.play("failure", log, names=("nightly",), event="schedule", commit="2" * 40)
+    assert ci.error.commits == (green, "2" * 40)
+
+
 def test_red_rerun_is_compared_with_its_green_attempt(ci):
     ci.play("success", installed("a-1"))
     ci.play("failure", failed("a-2"), id=1, number=1, attempt=2, commit="1" * 40)

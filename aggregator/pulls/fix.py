@@ -247,12 +247,14 @@ def find_raising_file(record: ErrorRecord, files: Mapping[str, str]) -> str | No
 
 def find_raising_frame(record: ErrorRecord) -> Frame | None:
     frames = record.exceptions[0].frames if record.exceptions else []
-    for frame in reversed(frames):
-        # A command in a `bin` folder may be the project's own script, and not a stub of pip.
-        ranked = replace(frame, function="main") if frame.function == "<module>" else frame
-        if place_of(ranked).rank != INTERPRETER:
-            return frame
-    return None
+    return next((frame for frame in reversed(frames) if not is_interpreter_frame(frame)), None)
+
+
+def is_interpreter_frame(frame: Frame) -> bool:
+    """Whether the frame belongs to the runtime or its standard library."""
+    # A command in a `bin` folder may be the project's own script, and not a stub of pip.
+    ranked = replace(frame, function="main") if frame.function == "<module>" else frame
+    return place_of(ranked).rank == INTERPRETER
 
 
 def find_file(file: str, files: Mapping[str, str]) -> str | None:

@@ -13,6 +13,7 @@ _STARTERS = re.compile(
 )
 _LONG_TEXT = re.compile(r'"""[\s\S]*?(?:"""|\Z)|\'\'\'[\s\S]*?(?:\'\'\'|\Z)')
 _IMPORT = re.compile(r"^(?:from ([A-Za-z_][\w.]*) +import\b[ (\\]*(\w*)|import ([\w., ]+))")
+_IMPORT_CALL = re.compile(r"""\bimport_module\(['"]([A-Za-z_][\w.]{0,200})['"]\)""")
 _CATCHES = re.compile(r"^except(?: ?:|.*\b(?:ImportError|ModuleNotFoundError|(?:Base)?Exception)\b)")
 _OPTIONAL = re.compile(
     r"^(?:if .*(?:TYPE_CHECKING|sys\.(?:platform|version)|os\.name|platform\.)|with [\w.]*suppress)"
@@ -123,7 +124,7 @@ def find_imports(source: str) -> Iterator[Import]:
 def _read_import(code: str, next_line: str, number: int) -> list[Import]:
     match = _IMPORT.match(code + next_line.strip() if code.endswith(("(", "\\")) else code)
     if not match:
-        return []
+        return [Import(name, f"import {name}", number) for name in _IMPORT_CALL.findall(code)]
     if match[2]:
         return [Import(f"{match[1]}.{match[2]}", f"from {match[1]} import {match[2]}", number)]
     names = [name for each in (match[1] or match[3]).split(",") for name in each.split()[:1]]

@@ -6,7 +6,13 @@ from typing import Any
 
 from aggregator.ci.logs.facts import JobFacts
 from aggregator.pulls.files.sources import is_run
-from aggregator.pulls.fix import NoFix, find_files, is_about_packages, is_for_development
+from aggregator.pulls.fix import (
+    NoFix,
+    find_files,
+    is_about_packages,
+    is_for_development,
+    is_interpreter_frame,
+)
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS
 from aggregator.records.record import ErrorRecord
 
@@ -147,7 +153,8 @@ def require_listed(facts: JobFacts, errors: Iterable[ErrorRecord], files: Mappin
     if not listed or list_providers(module).intersection(listed):
         return
     for error in (each for each in errors if each.type_name == "ModuleNotFoundError"):
-        own = [*filter(None, find_files((frame.file for frame in error.exceptions[0].frames), files))]
+        names = (frame.file for frame in error.exceptions[0].frames if not is_interpreter_frame(frame))
+        own = [*filter(None, find_files(names, files))]
         if own and is_run(own[-1], error, files):
             raise NoFix(
                 f"`{own[-1]}` needs `{module}`, so installing it only in CI would hide the error: "

@@ -106,3 +106,17 @@ def test_workflow_does_not_install_a_package_that_the_lists_of_the_program_lack(
         search_fix(record, Checkout(files | {"Pipfile": '[packages]\nflask = "*"\n'}))
     for lists in ({}, {"requirements.txt": "seaborn\n"}):
         assert search_fix(record, Checkout(files | lists)).fixer == "workflow-install"
+
+
+def test_caller_of_importlib_is_the_file_that_needs_the_package():
+    report = (
+        "__________ test_read __________\n"
+        "shop/menu.py:2: in read\n    import_module('seaborn')\n"
+        "/usr/lib/python3.11/importlib/__init__.py:126: in import_module\n    return _gcd_import(name)\n"
+        "E   ModuleNotFoundError: No module named 'seaborn'\n"
+    )
+    record, files = record_of("pytest", report), PROJECT | {"shop/__init__.py": ""}
+    fix = search_fix(record, Checkout(files | {"shop/menu.py": "import_module('seaborn')"}))
+    assert [(each.path, "seaborn" in each.text) for each in fix.changes] == [("requirements.txt", True)]
+    with pytest.raises(NoFix, match=r"`shop/menu\.py` needs `seaborn`"):
+        search_fix(record, Checkout(files | {"shop/menu.py": "import_module(name)"}))

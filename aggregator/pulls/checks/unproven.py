@@ -1,6 +1,7 @@
 """Changes that only a run of CI can prove, because the sandbox runs no workflow and builds no image.
 
 A new test proves nothing about such a change: a test that looks for the changed line also passes if that line is wrong.
+A check that still fails does not refute a change to a workflow either, because it still runs the old commands.
 """
 
 import re
@@ -9,9 +10,16 @@ from collections.abc import Iterable, Mapping
 from msgspec.structs import replace
 
 from aggregator.ci.workflows import is_workflow
-from aggregator.pulls.checks.comparison import CheckRun, find_reported, shows_reported, why_cannot_run
+from aggregator.pulls.checks.comparison import (
+    CheckRun,
+    compare_failures,
+    compare_runs,
+    find_reported,
+    shows_reported,
+    why_cannot_run,
+)
 from aggregator.pulls.checks.proof import Runs, doubt_handlers, weigh_proof
-from aggregator.pulls.fix import Change, Checked, Fix, Reported
+from aggregator.pulls.fix import Change, Checked, Fix, Reported, is_about_packages
 
 _DOUBT = "it is unproven (only a run of CI can prove a change to a workflow or Dockerfile)"
 _BUILD_FILE = re.compile(
@@ -35,9 +43,13 @@ def misses_ci_failure(baseline: CheckRun, reported: Reported) -> bool:
 
 
 def passes_check(checked: Checked, runs: Runs, fix: Fix, files: Mapping[str, str]) -> bool:
-    """A runner fails in a project that has no tests. That does not block a change that needs no test."""
+    """Whether the run with the change is acceptable. It may fail if only CI can prove the change."""
+    if _changes_build(checked.changes) and _keeps_ci_failure(runs, fix.reported):
+        changes_workflow = any(is_workflow(each.path) for each in checked.changes)
+        return changes_workflow and _is_no_worse(checked, runs, files)
     if runs.after.succeeded or runs.baseline.succeeded or not _needs_ci(checked, runs, fix):
         return runs.after.succeeded
+    # A runner fails in a project that has no tests. That does not block a change that needs no test.
     return not why_cannot_run(runs.after, Reported(), files)
 
 
@@ -56,7 +68,32 @@ def weigh_change(checked: Checked, runs: Runs, fix: Fix, files: Mapping[str, str
 
 
 def _needs_ci(checked: Checked, runs: Runs, fix: Fix) -> bool:
-    return _changes_build(checked.changes) and misses_ci_failure(runs.baseline, fix.reported)
+    if misses_ci_failure(runs.baseline, fix.reported):
+        return _changes_build(checked.changes)
+    return any(is_workflow(each.path) for each in checked.changes) and _keeps_ci_failure(
+        runs, fix.reported
+    )
+
+
+def _keeps_ci_failure(runs: Runs, reported: Reported) -> bool:
+    """Whether the check shows a CI failure both without and with the change."""
+    if not reported.from_ci:
+        return False
+    if tests := find_reported(runs.baseline, reported):
+        return tests <= runs.after.red.keys()
+    return shows_reported(runs.baseline, reported) and shows_reported(runs.after, reported)
+
+
+def _is_no_worse(checked: Checked, runs: Runs, files: Mapping[str, str]) -> bool:
+    if runs.after.timed_out or (runs.baseline.succeeded and not runs.after.succeeded):
+        return False
+    if compare_failures(runs.baseline, runs.after).broken:
+        return False
+    if runs.baseline.select("passed") and (comparison := compare_runs(*runs, Reported())):
+        return not comparison.lost
+    # If no test is known to pass, the old failure would hide any damage to existing code.
+    edited = (each.path for each in checked.changes if each.path in files)
+    return all(is_build_file(path) or is_about_packages(path) for path in edited)
 
 
 def _changes_build(changes: Iterable[Change]) -> bool:
@@ -70,6 +107,7 @@ def _mark_unproven(checked: Checked) -> Checked:
         failed_before=True,  # The failure in CI takes the place of a failed check.
         is_unproven=True,
         proof=None,
+        failures=(),
         comparison=checked.comparison and replace(checked.comparison, repaired=()),
         doubts=(*checked.doubts, _DOUBT),
     )

@@ -79,6 +79,10 @@ _ADD_TEST_UNLESS_BUILD = """\
 3. The tests here do not show this CI failure, and you can neither run a workflow nor build an image.
    If the cause is in a workflow or Dockerfile, repair it there and add no test, because only CI can prove that change.
    For any other change, add a test"""
+_ADD_TEST_UNLESS_WORKFLOW = """\
+3. The test command below does not follow your changes to a workflow, so it may still fail after a correct repair.
+   If the cause is in a workflow, repair only that file and add no test, because only CI can prove that change.
+   For any other change, add a test"""
 _RED = "\nThese tests fail before your change. Leave them alone unless this error is their cause:\n\n```json\n{}\n```\n"
 _NAMES = 20  # of red tests in the task, and of lines of an issue that may be its error
 _SHORTEST, _LONGEST = 12, 80  # characters by which an error is recognised
@@ -178,6 +182,8 @@ def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str], needs_
     task = fix.task.replace(planned, used, 1)
     if needs_ci:
         task = task.replace(_ADD_TEST, _ADD_TEST_UNLESS_BUILD, 1)
+    elif fix.reported.from_ci:
+        task = task.replace(_ADD_TEST, _ADD_TEST_UNLESS_WORKFLOW, 1)
     return task + _RED.format(json.dumps(_redact([*red[:_NAMES]]), indent=2)) if red else task
 
 

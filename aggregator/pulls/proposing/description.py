@@ -33,7 +33,8 @@ FILES = 10  # A description or a record names at most this many files.
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 _APPROVAL_CHARS = 8_000  # An escaped explanation must fit into one comment with the longest diff.
 _UNPROVEN = (
-    "**This change is unproven.** It breaks no test, but the check does not show the CI failure. "
+    "**This change is unproven.** The check found no test that it breaks, "
+    "but the sandbox runs no workflow and builds no image. "
     "Before you merge, make sure that the failed job has passed with the change."
 )
 

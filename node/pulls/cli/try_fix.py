@@ -16,6 +16,7 @@ import structlog
 import trio
 
 from aggregator.ci.logs.facts import read_facts
+from aggregator.ci.workflows import is_workflow
 from aggregator.commands import show
 from aggregator.github import Call, Compute, Failure, Head, ReadHead
 from aggregator.pulls.agent.explanation import adopt_explanation, read_explanation
@@ -228,6 +229,9 @@ def print_suggestion(
     """Recommend the check that has just run. One that cannot run would block every fix."""
     if fixing.extra or checked is None or checked.cannot_run:
         return
+    is_unrepaired_job = record and read_facts(record) and why_wrong(checked)
+    if is_unrepaired_job or any(is_workflow(each.path) for each in checked.changes):
+        return  # The command may come from a broken workflow.
     ran = [each for each in files.suggest(record).scripts if script("", each) in checked.check]
     if ran and (checked.passed_after or checked.tests_run):
         line = quote(ran[0].replace("\n", "; "))

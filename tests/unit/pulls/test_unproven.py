@@ -1,5 +1,7 @@
 """Which changes only a run of CI can prove."""
 
+from types import SimpleNamespace
+
 from msgspec.structs import replace
 
 from aggregator.pulls.agent.turns import needs_second_turn
@@ -8,11 +10,12 @@ from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.checks.proof import Runs
 from aggregator.pulls.checks.unproven import is_build_file, passes_check, weigh_change
 from aggregator.pulls.files.scratch import find_scratch
-from aggregator.pulls.fix import Change, Checked, Reported
+from aggregator.pulls.fix import Change, Checked, Reported, script
 from aggregator.pulls.fixers.engine import complete_task, engine_fix
 from aggregator.pulls.proposing.description import describe_check
 from aggregator.pulls.rounds.red_checks import RedCheck
 from aggregator.pulls.rounds.revision import Briefing
+from node.pulls.cli.try_fix import print_suggestion
 from node.sandbox.steps import select_tests
 from tests.unit.ci_logs import WORKFLOW, record_of
 
@@ -23,11 +26,18 @@ OLD = CheckRun(True, tests={"test_old": Result("passed")})
 RED = CheckRun(True, tests=OLD.tests | {"test_new": Result("failed")})
 GREEN = CheckRun(True, tests=OLD.tests | {"test_new": Result("passed")})
 NO_NEW_TEST, NEW_TEST = Runs(OLD, OLD, OLD), Runs(OLD, RED, GREEN)
+JOB = Change(WORKFLOW, b"")
+SHOWN = replace(FIX, reported=Reported(lines=("no file dev.txt",), tests=("test_new",), from_ci=True))
+STOPPED = CheckRun(False, "ERROR: no file dev.txt")
+BAD_STEP = replace(STOPPED, tests=OLD.tests)
 
 
 def weigh(fix, runs, *changes):
     comparison = compare_runs(*runs, fix.reported)
     checked = Checked(is_proven(*runs, comparison), True, changes, "", comparison=comparison)
+    checked = replace(checked, failures=runs.after.printed_failures)
+    if not passes_check(checked, runs, fix, {CODE.path: ""}):
+        return replace(checked, failed_before=True, passed_after=False)
     return weigh_change(checked, runs, fix, {})
 
 
@@ -62,7 +72,8 @@ def test_handler_that_hides_the_error_is_still_pointed_out():
 def test_change_of_code_and_error_of_a_program_still_need_a_test():
     for fix, change in ((FIX, CODE), (OF_PROGRAM, IMAGE)):
         assert why_wrong(weigh(fix, NO_NEW_TEST, change)) == "the check passes even without the fix"
-    assert "3. Add a test" in complete_task(FIX, FIX.check, [])
+    assert "3. Add a test" in complete_task(OF_PROGRAM, FIX.check, [])
+    assert "For any other change, add a test" in complete_task(FIX, FIX.check, [])
     assert "add no test" in complete_task(FIX, FIX.check, [], needs_ci=True)
 
 
@@ -71,6 +82,53 @@ def test_check_that_shows_the_failure_decides():
     repaired = weigh(fix, Runs(RED, RED, GREEN), IMAGE)
     assert (why_wrong(repaired), why_doubt(repaired)) == ("", "")
     assert why_wrong(weigh(fix, Runs(RED, RED, RED), IMAGE))
+
+
+def test_only_a_workflow_change_may_leave_the_check_failing_as_before():
+    printed = CheckRun(False, "FAIL test_new", printed_failures=(("test_new", ""),))
+    same = [Runs(run, run, run) for run in (RED, STOPPED, BAD_STEP, printed)]
+    line_test = (
+        replace(RED, tests=RED.tests | {"test_line": Result(each)}) for each in ("failed", "passed")
+    )
+    for runs in (*same, Runs(RED, *line_test)):
+        checked = weigh(SHOWN, runs, JOB)
+        text = "\n".join(each.text for each in describe_check(SHOWN, checked))
+        assert (why_wrong(checked), needs_second_turn(SHOWN, checked)) == ("", False)
+        assert "unproven" in why_doubt(checked)
+        assert not any(claim in text for claim in ("test_line", "passes", "does not show"))
+        assert why_wrong(weigh(SHOWN, runs, IMAGE))
+    of_program = replace(SHOWN, reported=Reported(tests=("test_new",)))
+    for runs in same:
+        assert why_wrong(weigh(SHOWN, runs, CODE))
+        assert why_wrong(weigh(of_program, runs, JOB))
+
+
+def test_workflow_change_is_refused_if_the_check_gets_worse_or_could_hide_broken_code():
+    unloaded = CheckRun(True, tests={"test_new.py": Result("unloaded", "OSError")})
+    for baseline, after in (
+        (unloaded, unloaded),
+        (BAD_STEP, STOPPED),
+        (BAD_STEP, replace(BAD_STEP, timed_out=True)),
+        (RED, replace(RED, succeeded=False)),
+        (RED, replace(RED, tests=RED.tests | {"test_new": Result("error", "NameError: x")})),
+        (STOPPED, CheckRun(False, "SyntaxError")),
+        (STOPPED, STOPPED),
+    ):
+        assert why_wrong(weigh(SHOWN, Runs(baseline, baseline, after), JOB, CODE))
+
+
+def test_workflow_change_keeps_the_proof_of_a_repaired_test():
+    checked = weigh(SHOWN, Runs(RED, RED, GREEN), JOB, CODE)
+    assert (checked.proof.test, why_doubt(checked)) == ("test_new", "")
+
+
+def test_command_of_a_workflow_that_may_be_broken_is_not_recommended(capsys):
+    fixing = SimpleNamespace(extra=(), repository="acme/shop")
+    files = SimpleNamespace(suggest=lambda _: SimpleNamespace(scripts=["pytest"]))
+    for change, passed, is_advised in ((CODE, True, True), (JOB, True, False), (CODE, False, False)):
+        checked = Checked(True, passed, (change,), "", check=(script("", "pytest"),), tests_run=1)
+        print_suggestion(fixing, files, record_of("pytest", STOPPED.output), checked)
+        assert ("config set" in capsys.readouterr().err) is is_advised
 
 
 def test_project_without_tests_passes_unless_the_change_breaks_its_check():

@@ -105,6 +105,12 @@ def test_machine_that_shares_no_assignees_is_named(tmp_path, stack, shop):
     let_file(filer, shop)
     filer.environment["PYTHONPATH"] = str(unpack_release("125679bd"))
     reader.join(filer.found().invite()).start()
-    wait_for(lambda: filer.peer in reader.control.status().leader.values())
-    with pytest.raises(Refused, match="too old to share their assignees: upgrade it"):
-        reader.control.search(ErrorFilter(assignee="alice"))
+
+    def read_refusal():
+        try:
+            reader.control.search(ErrorFilter(assignee="alice"))
+        except Refused as refusal:
+            return str(refusal)
+        return ""  # The reader does not know the filer yet.
+
+    assert "too old to share their assignees: upgrade it" in wait_for(read_refusal)

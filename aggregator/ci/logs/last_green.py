@@ -4,7 +4,6 @@ The comparison is optional. If a request fails or a log has expired, the result 
 """
 
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 
 from aggregator.ci.calls import AnalyzeLog, ListJobs, ReadRun
@@ -35,14 +34,14 @@ class LastGreen:
         failures = [each for each in failures if each.installed.versions or latest.is_same_commit]
         if not failures:
             return latest
-        with suppress(Failure):  # The issue must not wait for the comparison.
+        try:
             for green in (yield from self._choose_runs()):
                 for failure in failures:
                     if jobs := (yield from self._find_passed(green, failure.job.job)):
                         return (yield from self._compare_logs(green, jobs, failure))
-            if latest.is_same_commit:
-                return SinceGreen(("", self._red.commit))
-        return latest
+        except Failure:  # The issue must not wait for the comparison.
+            return latest
+        return SinceGreen(("", self._red.commit)) if latest.is_same_commit else latest
 
     def _choose_runs(self) -> Steps[list[Run]]:
         """Many pushes may skip the jobs of a nightly run, so the last green run of the same event is included."""

@@ -76,9 +76,10 @@ def _read_message(lines: list[str], what: int, type_name: str) -> tuple[str, int
 
 def _read_first_piece(text: str, type_name: str) -> str:
     """Leave out the pieces that other ranks have written into the line."""
-    stray = rf"^(?:{re.escape(type_name)}|')+(?=$|\[(?:PG|Rank) )"
-    pieces = (re.sub(stray, "", each.strip()) for each in _PIECE.split(text))
-    return next(filter(None, pieces), "")
+    for piece in map(str.strip, _PIECE.split(text)):
+        if bare := piece.replace(type_name, "").lstrip("'"):
+            return piece[piece.index("[") :] if bare.startswith(("[PG ", "[Rank ")) else piece
+    return ""
 
 
 def _remove_repeats(text: str) -> str:

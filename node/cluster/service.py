@@ -52,6 +52,7 @@ from node.cluster.sync import Sync
 from node.config import Config
 from node.context import Context
 from node.identity import Identity
+from node.rest import wake_loops
 from node.store import StoreError
 from node.store.counts import CountStore
 from node.store.state import StateStore
@@ -269,6 +270,7 @@ class Cluster:
         with suppress(StoreError):  # `status` shows it, and `_keep_current` tries again
             await self._state.index_machines()
         self.replica.load()
+        self._settings.on_reload(wake_loops)  # The presence names some settings.
         self.network.accept(self.handshake.may_connect, self.replica.is_member)
         self.network.handle(HANDSHAKE, self.handshake.handle)
         self.network.handle(voucher.PROTOCOL, partial(voucher.answer_depth, self.replica))

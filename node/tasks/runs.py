@@ -10,6 +10,7 @@ from aggregator.releases.local_runs import update_reports
 from aggregator.releases.run_table import MOST_SERVICES, RunTable
 from aggregator.state import Decision, kinds
 from aggregator.state.runs import LOOK_SECONDS, ListPrograms, RunReport
+from node.clock import wait_beat
 from node.context import Context
 from node.store import StoreError
 from node.store.month_tables import merge_sightings
@@ -32,7 +33,7 @@ class RunService:
     async def run(self) -> None:
         while True:
             await self.catch_up()
-            await trio.sleep(LOOK_SECONDS)
+            await wait_beat(LOOK_SECONDS)
 
     def record(self, reports: Sequence[RunReport], peer: str) -> bool:
         """Returns whether this machine is a witness. The next `catch_up` writes the changes."""

@@ -4,6 +4,7 @@ import pytest
 import trio
 
 from node.clock import wait_beat
+from node.rest import wait_or_rest, wake_loops
 
 
 async def test_tasks_that_start_apart_share_their_wake_ups(autojump_clock):
@@ -25,3 +26,18 @@ async def test_rounding_neither_repeats_nor_skips_a_beat(autojump_clock):
     for _ in range(100):
         await wait_beat(0.1)
     assert trio.current_time() == pytest.approx(10)
+
+
+async def test_idle_loop_rests_and_returns_to_its_beat_when_work_arrives(autojump_clock, nursery):
+    looks = []
+
+    async def look():
+        while True:
+            await wait_or_rest(1.0)
+            looks.append(round(trio.current_time(), 6))
+
+    nursery.start_soon(look)
+    await trio.sleep(20.5)
+    wake_loops()
+    await trio.sleep(20)
+    assert looks == [*range(1, 11), 12, 16, 20, *range(21, 32), 32, 36, 40]

@@ -40,6 +40,9 @@ class GuardedPubsub(Pubsub):
         self.counter = time.time_ns()
         self.peer_queues = _WideQueues(statistics)
         self.batching = router
+        self.stream_opened_at = float(
+            "-inf"
+        )  # This is the latest stream in either direction, on trio's clock.
         self._links = links
         self._inbox = inbox
         self._statistics = statistics
@@ -64,6 +67,7 @@ class GuardedPubsub(Pubsub):
             if stream.muxed_conn.is_closed:
                 return
             await trio.sleep(LOOK_SECONDS)
+        self.stream_opened_at = trio.current_time()
         await super().continuously_read_stream(stream)
 
     async def push_msg(self, msg_forwarder: ID, msg: rpc_pb2.Message) -> None:
@@ -83,6 +87,7 @@ class GuardedPubsub(Pubsub):
             await super()._handle_new_peer(peer_id)
         finally:
             self._registering.discard(peer_id)
+            self.stream_opened_at = trio.current_time()
 
     async def write_msg(self, stream: INetStream, rpc_msg: rpc_pb2.RPC) -> bool:
         """Somebody with an old invitation can connect, too. So only members get messages."""

@@ -62,7 +62,7 @@ METRICS: Mapping[str, Kind] = {
     "network_rebuilt": Kind("counter", "Restarts of the network stack."),
     "copied": Kind("gauge", "1 if another machine has used this node's key."),
     "settled": Kind("gauge", "1 if this node knows the fleet well enough to create issues."),
-    "lag_seconds": Kind("gauge", "Longest time since the node was last in sync with one of its neighbours."),
+    "lag_seconds": Kind("gauge", "Longest time since the last sync with a neighbour. Up to 30 is normal while idle."),
     "gossip_messages": Kind("counter", "Gossip messages, sent or received.", ("direction",)),
     "gossip_bytes": Kind("counter", "Bytes of gossip that the node sent."),
     "gossip_lost": Kind("counter", "Messages lost because an incoming or outgoing queue was full.", ("place",)),

@@ -80,6 +80,7 @@ class Follower:
 
     def __init__(self, replica: Replica, claims: Claims, neighbour: str = "") -> None:
         self.is_repairing = False
+        self.needs_repair = False  # The last round found a difference that no survey has explained.
         self._replica, self._claims, self._neighbour = replica, claims, neighbour
         self._cursor: Cursor | None = None
         self._has_gap = True  # The log has had a gap since the last survey.
@@ -96,11 +97,13 @@ class Follower:
         self._listed = 0  # versions in the longest window since the last pause began
 
     def on_poll(self, poll: Poll, now: float) -> bool:
-        """The neighbour asks. Returns whether both have the same: then this node need not ask."""
+        """The neighbour asks. Returns whether it has nothing new, so that this node need not ask."""
         replica, scope = self._replica, self._scope(now)
         if self._is_behind or replica.roster.lacking or poll.own != self._cursor:
             return False
-        return poll.scope == scope and poll.totals == find_totals(replica, scope, self._neighbour)
+        return poll.scope == scope and self._is_settled(
+            poll.totals, find_totals(replica, scope, self._neighbour)
+        )
 
     def follow(self, now: float, elapsed: float) -> Steps[bool]:
         """One round. Returns whether this node has what the neighbour offered at its start. Raises `BadAnswer`."""
@@ -131,7 +134,8 @@ class Follower:
             self._asked.clear()
         yield from self._take_vouchers()
         totals = changed.totals, find_totals(replica, scope, self._neighbour)
-        if totals[0] == totals[1] or totals == self._surveyed:
+        self.needs_repair = not self._is_settled(*totals)
+        if not self.needs_repair:
             self._todo.clear()
             self._has_gap = False
         elif (is_due or self._has_gap or self._todo) and not self._claims.is_repairing:
@@ -142,6 +146,9 @@ class Follower:
                 self._claims.is_repairing = self.is_repairing = False
         self._is_behind = self._has_gap or (self._is_behind and bool(self._todo))
         return not self._is_behind
+
+    def _is_settled(self, theirs: Totals, ours: Totals) -> bool:
+        return theirs == ours or (theirs, ours) == self._surveyed
 
     def _scope(self, now: float) -> Scope:
         return Scope(self._replica.digest.horizon, int(now // HOUR))

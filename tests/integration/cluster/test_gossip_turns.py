@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 import trio
 
-from aggregator.cluster import budget
+from aggregator.cluster import budget, sync
 from aggregator.cluster.messages import PageMessage, Presence, encode
 from aggregator.cluster.replica import Validated
 from aggregator.counts.page import read_body
@@ -32,6 +32,7 @@ async def test_repeat_waits_for_a_turn_but_a_new_error_and_a_stop_do_not(
 ) -> None:
     monkeypatch.setattr(budget, "SMALL", -10_000)
     monkeypatch.setattr(budget, "LISTEN", 0)
+    monkeypatch.setattr(sync, "IDLE_SLOWEST", 1)  # The test waits for a comparison that finds nothing.
     founders = Founders()
     async with (
         node(founders, tmp_path / "alice") as alice,

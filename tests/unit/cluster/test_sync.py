@@ -252,14 +252,8 @@ def find_next_turn(neighbours, last_change):
     return next(step / 10 for step in range(1000) if alice.is_due("bob", step / 10, last_change))
 
 
-def test_idle_node_with_many_neighbours_compares_less_often_but_within_ten_seconds():
-    assert [find_next_turn(neighbours, 7) for neighbours in (1, 2, 3, 6, 16)] == [
-        2.4,
-        2.4,
-        4.4,
-        8.4,
-        8.4,
-    ]
+def test_idle_node_compares_less_often_with_any_number_of_neighbours():
+    assert {find_next_turn(neighbours, 7) for neighbours in (1, 2, 3, 6, 16)} == {24.4}
 
 
 def test_idle_node_returns_to_the_usual_pause_when_its_data_changes():
@@ -271,8 +265,8 @@ def test_idle_node_follows_up_at_once_if_a_neighbour_shows_a_difference():
     bob.set_fleet(["alice", *"12345"], 30)
     bob.on_question("alice", agrees=True, now=100.0)
     bob.on_agreement("alice", 7)
-    assert not bob.is_due("alice", 108.9, 7)
-    assert bob.is_due("alice", 109.0, 7)
+    assert not bob.is_due("alice", 124.9, 7)
+    assert bob.is_due("alice", 125.0, 7)
     bob.on_question("alice", agrees=False, now=103.0)
     assert bob.is_due("alice", 103.0, 7)
 

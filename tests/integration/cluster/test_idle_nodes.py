@@ -1,0 +1,130 @@
+"""Idle neighbours exchange little, but repair as quickly as busy ones. The tests run on a simulated clock."""
+
+import math
+import re
+from contextlib import asynccontextmanager
+from itertools import pairwise
+from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+import trio
+
+from aggregator.cluster.messages import Presence, decode
+from node.cluster.gossip import Gossip
+from node.cluster.network.overlay import Overlay
+from node.cluster.network.settings import NetworkSettings
+from node.rest import wake_loops
+from tests.integration.followers import mute, two_nodes
+from tests.unit.factories import name
+from tests.unit.people import NOW, replica
+
+ALERTS = Path(__file__).parents[3] / "configs/prometheus/alerts.yml"
+
+
+@pytest.fixture(autouse=True)
+def no_threads(monkeypatch):
+    """The simulated clock would jump while the store waits for a thread."""
+
+    async def run_sync(function, *arguments, **_options):
+        await trio.lowlevel.checkpoint()
+        return function(*arguments)
+
+    monkeypatch.setattr(trio.to_thread, "run_sync", run_sync)
+
+
+@asynccontextmanager
+async def idle_pair(directory):
+    """Two neighbours that have synced for a minute. They have no gossip."""
+    async with two_nodes(directory) as (fleet, alice, bob), trio.open_nursery() as nursery:
+        fleet.elapsed = trio.current_time
+        for one, other in ((alice, bob), (bob, alice)):
+            one.neighbours = [other.peer]
+            one.replica.on_hello(other.peer, "1", 2)
+            nursery.start_soon(one.sync.run)
+        await trio.sleep(60)
+        yield alice, bob
+        nursery.cancel_scope.cancel()
+
+
+async def count_questions(nodes, seconds):
+    before = sum(len(each.asked) for each in nodes)
+    await trio.sleep(seconds)
+    return sum(len(each.asked) for each in nodes) - before
+
+
+async def test_idle_neighbours_compare_rarely_but_never_trigger_the_alert(tmp_path, autojump_clock):
+    async with idle_pair(tmp_path) as (alice, bob):
+        questions, lag = 0, 0
+        for _ in range(120):
+            questions += await count_questions([alice, bob], 1)
+            lag = max(lag, trio.current_time() - bob.sync.compared["alice"])
+    assert 4 <= questions <= 12
+    assert lag <= 30 < int(re.search(r"lag_seconds > (\d+)", ALERTS.read_text())[1])
+
+
+@pytest.mark.parametrize("pause", [0.1, 9.1, 18.1])
+async def test_change_that_gossip_lost_arrives_within_the_usual_pause(tmp_path, pause, autojump_clock):
+    async with idle_pair(tmp_path) as (alice, bob):
+        await trio.sleep(pause)
+        await alice.take([mute(1)])
+        await trio.sleep(4)
+        assert bob.shared.value("mute", name(1))
+
+
+async def test_neighbours_with_a_permanent_difference_rest_too(tmp_path, autojump_clock):
+    async with idle_pair(tmp_path) as (alice, bob):
+        bob.intake.commit = AsyncMock()  # A node also ignores a machine that it has already retired.
+        await alice.take([mute(1)])
+        await trio.sleep(60)
+        assert alice.shared.sums.total() != bob.shared.sums.total()
+        assert await count_questions([alice, bob], 120) <= 12
+
+
+async def test_first_sync_ends_soon_after_a_silent_neighbour_has_left(tmp_path, autojump_clock):
+    async with two_nodes(tmp_path) as (fleet, _, bob), trio.open_nursery() as nursery:
+        fleet.elapsed = trio.current_time
+        (await fleet.start("carol")).sync.handle = AsyncMock(side_effect=OSError("no answer"))
+        bob.neighbours = ["alice", "carol"]
+        nursery.start_soon(bob.sync.run)
+        await trio.sleep(12)
+        assert not bob.is_settled()
+        bob.neighbours = ["alice"]
+        await trio.sleep(3)
+        assert bob.is_settled()
+        nursery.cancel_scope.cancel()
+
+
+async def test_presences_keep_their_period_and_a_change_leaves_at_once(nursery, autojump_clock):
+    network = AsyncMock(messages=trio.open_memory_channel(0)[1])
+    clock = SimpleNamespace(now=lambda: NOW, elapsed=trio.current_time)
+    candidate = []
+
+    def make_presence():
+        return Presence(incarnation="a", at=NOW + clock.elapsed(), version="1", candidate=candidate[:])
+
+    def list_sent():
+        return [decode(call.args[0]) for call in network.publish.call_args_list]
+
+    nursery.start_soon(Gossip(replica("alice"), network, AsyncMock(), clock, make_presence).run)
+    await trio.sleep(120.1)
+    pauses = [later.at - earlier.at for earlier, later in pairwise(list_sent())]
+    assert len(pauses) >= 20
+    assert 4 <= min(pauses) <= max(pauses) <= 6
+    candidate.append("acme/shop")
+    wake_loops()
+    await trio.sleep(0.5)
+    assert list_sent()[-1].candidate == ["acme/shop"]
+
+
+async def test_subscriptions_are_repeated_often_only_after_a_new_stream(nursery, autojump_clock):
+    repeated = []
+    batching = SimpleNamespace(repeat_subscriptions=lambda: repeated.append(round(trio.current_time())))
+    pubsub = SimpleNamespace(batching=batching, stream_opened_at=-math.inf)
+    overlay = Overlay(NetworkSettings(psk=""), SimpleNamespace(pubsub=pubsub), None, None)
+    nursery.start_soon(overlay._announce)
+    await trio.sleep(70)
+    pubsub.stream_opened_at = trio.current_time()
+    await trio.sleep(60)
+    assert repeated == [60, 72, 75, 78, 120]

@@ -1,38 +1,89 @@
-"""Starts three nodes with four weeks of invented errors, and serves the page until Ctrl-C."""
+"""Starts three nodes with real failing programs and an invented history, and serves the page until Ctrl-C."""
 
 import argparse
 import contextlib
-import random
+import itertools
 import signal
 import tempfile
 import time
 from pathlib import Path
 
-import msgspec
-
 from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest
 from tests.fleet.shop import eventually
 from tests.short_paths import find_short_parent
-from tests.web.month import MACHINES, NOTABLE, name_of, occurrence_of, outage, record_of
+from tests.web.month import NOTABLE, name_of, outage
+from tests.web.programs import COMMITS, SERVICES, place_order, run_api, run_worker, send_job
 from tests.web.stage import chromium, shop_fleet, web_process
 
-SHOWN = next(bug for bug in NOTABLE if bug.place == "cart.totals")
+# These invented errors are neither new, rising nor critical, so the page lists them below the real errors.
+HISTORY = [bug._replace(began=max(bug.began, 200), doubling=0, severity="medium") for bug in NOTABLE]
+ORDERS = range(48_200, 48_320)
+READY = """
+Open this address:
+  {address}
+
+The command line shows the same:
+  .venv/bin/aggregator --config {config} errors
+
+The errors of the services `api` and `worker` are real, including a hang and a segfault.
+They come from the programs in tests/web/shop, which run with the library's defaults.
+All other services, the CI runs and the pull requests are invented.
+
+Nothing leaves this machine, so links to issues lead nowhere. Ctrl-C stops the demo."""
 RULES = (
     RuleRequest(environment="staging", no_issue=True),
-    RuleRequest(service="checkout", assignees=("alice",), labels=("team:checkout",)),
+    RuleRequest(service="api", assignees=("alice",), labels=("team:checkout",)),
     RuleRequest(service="billing*", assignees=("trent",)),
+    # The demo starts sooner if fewer of the invented errors get an issue.
+    *(RuleRequest(service=name, threshold=200) for name in ("storefront", "crawler", "inference")),
 )
 
 
-def triage(nodes):
-    """Add rules, report an outage, mute one error, create the issues, and resolve two. One comes back."""
+def _wait_for_error(node, place):
+    """Returns the name of the real error whose title ends with `place`."""
+
+    def find():
+        rows = [row for name in SERVICES for row in node.control.errors(ErrorFilter(service=name))]
+        return next((row.group for row in rows if row.title.endswith(place)), None)
+
+    return eventually(find, f"the error in {place} arrives")
+
+
+@contextlib.contextmanager
+def _run_shop(nodes):
+    """Runs one commit, and then deploys a worse worker. Yields the service's address and that worker."""
+    web, batch, gpu = nodes
+    old, new = COMMITS
+    with run_api(web, old) as address:
+        with run_worker(batch, old) as worker:
+            for order in ORDERS:
+                place_order(address, worker, order)
+            relapse = _wait_for_error(web, "share_postage")
+            triage(nodes, resolved=(name_of("export.write"), relapse))
+        with (
+            run_worker(batch, new) as worker,
+            run_worker(batch, new) as hanging,
+            run_worker(gpu, new) as crashing,
+        ):
+            send_job(hanging, "ship", ORDERS[0])
+            send_job(crashing, "label", ORDERS[1])
+            for order in ORDERS:
+                send_job(worker, "invoice", order)
+            eventually(lambda: not row_after_run(nodes, relapse).closed, "its issue is reopened")
+            for place in ("render_label", "reserve_stock"):
+                _wait_for_issue(nodes, _wait_for_error(web, place))
+            yield address, worker
+
+
+def triage(nodes, resolved):
+    """Add rules, report an outage, mute one error, create the issues, and resolve the named errors."""
     first, *_, last = nodes
     for rule in RULES:
         for node in nodes:  # so that the filer has it at once
             node.control.add_rule(rule)
-    first.report_now(list(outage()))
-    first.report_now([occurrence_of(SHOWN, number) for number in range(48_200, 48_240)])
+    first.report_now([record | {"count": 3} for record in outage()])
     last.control.decide(DecisionRequest(action="mute", subject=name_of("assets.stream")))
     eventually(first.control.decisions, "the mute arrives")
     eventually(
@@ -41,14 +92,14 @@ def triage(nodes):
         ),
         "issues exist",
     )
-    relapse = next(bug for bug in NOTABLE if bug.place == "feeds.fetch")
-    for place in ("export.write", relapse.place):
-        name = name_of(place)
-        eventually(lambda name=name: row_after_run(nodes, name).issue, "it has an issue")
+    for name in resolved:
+        _wait_for_issue(nodes, name)
         first.control.decide(DecisionRequest(action="resolve", subject=name))
         eventually(lambda name=name: row_after_run(nodes, name).closed, "its issue is closed")
-    first.report_now([msgspec.to_builtins(record_of(relapse)) | {"release": "2.1.1", "count": 12}])
-    eventually(lambda: not row_after_run(nodes, name_of(relapse.place)).closed, "its issue is reopened")
+
+
+def _wait_for_issue(nodes, name):
+    eventually(lambda: row_after_run(nodes, name).issue, f"{name} has an issue")
 
 
 def row_after_run(nodes, name):
@@ -57,21 +108,14 @@ def row_after_run(nodes, name):
     return nodes[0].control.show(name).errors[0]
 
 
-def keep_failing(nodes):
-    going = [bug for bug in NOTABLE if not bug.ended]
-    while True:
-        time.sleep(5)
-        [bug] = random.choices(going, [bug.rate for bug in going])
-        node = next(node for node in nodes if node.name in MACHINES[bug.service])
-        node.report_now([occurrence_of(bug, random.randrange(50_000, 60_000))])
-
-
-def take_screenshot(address, path):
+def take_screenshot(address, path, shown):
     with chromium() as browser:
         page = browser.new_page(viewport={"width": 1440, "height": 810}, device_scale_factor=1.5)
         page.goto(address, wait_until="networkidle")
         page.screenshot(path=path)
-        page.goto(f"{page.url}?text=48227", wait_until="networkidle")
+        page.goto(f"{page.url}errors/{shown}")
+        page.locator("a[href*='errors/o1-']").first.click()  # An occurrence begins with its stack trace.
+        page.wait_for_load_state("networkidle")
         page.screenshot(path=Path(path).with_name("error.png"))
 
 
@@ -81,27 +125,23 @@ def main():
         "--screenshot", metavar="FILE", help="save a picture of the list, and error.png beside it"
     )
     screenshot = parser.parse_args().screenshot
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    print("Starting three nodes with four weeks of invented errors (about a minute).", flush=True)
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
+    print("Starting three nodes, a FastAPI service and its workers (about a minute).", flush=True)
     with (
         contextlib.suppress(KeyboardInterrupt),
         tempfile.TemporaryDirectory(dir=find_short_parent()) as directory,
-        shop_fleet(Path(directory), ("web1", "worker1", "gpu1")) as nodes,
+        shop_fleet(Path(directory), ("web1", "worker1", "gpu1"), notable=HISTORY) as nodes,
         web_process(nodes[0]) as web,
+        _run_shop(nodes) as (address, worker),
     ):
-        triage(nodes)
         if screenshot:
-            take_screenshot(web["address"], screenshot)
+            take_screenshot(web["address"], screenshot, _wait_for_error(nodes[0], "convert_price"))
             return
-        print(f"\nOpen this address:\n  {web['address']}\n")
-        print(
-            f"The command line shows the same:\n  .venv/bin/aggregator --config {nodes[0].config} errors\n"
-        )
-        print(
-            "Nothing leaves this machine, so links to issues lead nowhere. Ctrl-C stops the demo.",
-            flush=True,
-        )
-        keep_failing(nodes)
+        print(READY.format(address=web["address"], config=nodes[0].config), flush=True)
+        for order in itertools.count(ORDERS.stop):
+            time.sleep(5)
+            place_order(address, worker, order)
 
 
 if __name__ == "__main__":

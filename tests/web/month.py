@@ -94,8 +94,8 @@ THINGS = {
 }
 
 
-def bugs(draw):
-    yield from NOTABLE
+def bugs(draw, notable):
+    yield from notable
     for service, things in THINGS.items():
         for thing, (function, error, source) in product(things, ORDINARY):
             began = draw.choice([MONTH, 500, 300, 120])
@@ -209,11 +209,11 @@ def occurrences(bug, now, draw):
                 yield window_at(now, WINDOW) - back * WINDOW, age, machine, some
 
 
-def month(now, peers, repository):
+def month(now, peers, repository, notable=NOTABLE):
     """The operations that fill a store. `peers`: the ids of the machines that really run, by name."""
     draw, tallies, samples = random.Random(7), defaultdict(list), []
     origins = {name: Origin(peers.get(name, name), "0" * 16) for name in (*WEB, *WORKERS, *GPUS)}
-    for bug in bugs(draw):
+    for bug in bugs(draw, notable):
         signed, severity = sign(record_of(bug)), limits.SEVERITIES.index(bug.severity)
         ids = (f"{signed.name}-0", f"{signed.name}-1")
         for slot, sample in enumerate(ids):

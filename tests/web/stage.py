@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
 import trio
-from playwright.sync_api import sync_playwright
 
 from node.store import open_store
 from node.store.light import put_light_machines
@@ -17,7 +16,7 @@ from tests.fleet.fleet import SETTINGS, make_node, new_repository
 from tests.fleet.founding import found
 from tests.fleet.harness import PATIENCE
 from tests.integration.standin import started
-from tests.web.month import WINDOW, light_machines, month
+from tests.web.month import NOTABLE, WINDOW, light_machines, month
 
 # All nodes run on one machine, so each gets a host name of its own.
 NAMED = """import os, runpy
@@ -32,7 +31,7 @@ async def fill(directory, operations):
 
 
 @contextmanager
-def shop_fleet(directory, names, threshold=20):
+def shop_fleet(directory, names, threshold=20, notable=NOTABLE):
     """Running nodes with these names. They create their issues on the GitHub stand-in, when they are asked to."""
     settings = SETTINGS.replace(
         "[filing]", f"threshold = {threshold}\n[filing]\nissues_per_hour = 60\nissues_per_day = 200"
@@ -42,7 +41,7 @@ def shop_fleet(directory, names, threshold=20):
         hub = new_repository(stack.enter_context(started()), "webshop")
         founded = found(directory / "founded", stack, names, WINDOW)
         operations, token = (
-            month(time.time(), founded.peers, hub.repository),
+            month(time.time(), founded.peers, hub.repository, notable),
             {"login": "errors", "permission": "push"},
         )
         workers = put_light_machines(light_machines(40, founded.peers[names[0]], time.time()))
@@ -79,6 +78,8 @@ def web_process(node, *options):
 
 @contextmanager
 def chromium():
+    from playwright.sync_api import sync_playwright  # The demo runs without Playwright.
+
     path = next(filter(None, map(shutil.which, ("chromium", "google-chrome", "chromium-browser"))), None)
     assert path, "Chromium is missing: apt-get install chromium"
     with sync_playwright() as playwright:

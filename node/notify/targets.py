@@ -163,7 +163,13 @@ async def post(address: Secret, body: bytes, seconds: float | None = None) -> st
     reason = retry_after = ""
     seconds = seconds or SECONDS
     headers = {"content-type": "application/json"}
-    async with httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=seconds) as http:
+    try:
+        http = httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=seconds)
+    except (ImportError, ValueError, httpx.InvalidURL):  # The message may quote the proxy's password.
+        return "cannot use the proxy: check HTTPS_PROXY, HTTP_PROXY, ALL_PROXY and NO_PROXY; SOCKS is not supported"
+    except OSError:
+        return "cannot read the certificates: SSL_CERT_FILE must name a PEM file"
+    async with http:
         for pause in (0.0, *PAUSES):
             await trio.sleep(choose_pause(pause, retry_after, time.time()))
             retry_after = ""

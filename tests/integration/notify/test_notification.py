@@ -186,6 +186,25 @@ async def test_error_messages_do_not_contain_the_address_of_a_webhook(there: Hoo
         assert SECRET not in reason
 
 
+@pytest.mark.parametrize(
+    ("variable", "value"),
+    [
+        ("https_proxy", f"socks4://ada:{SECRET}@127.0.0.1:1"),
+        ("https_proxy", f"http://ada:{SECRET}/@127.0.0.1:1"),
+        ("all_proxy", "socks5://127.0.0.1:1"),
+        ("SSL_CERT_FILE", "/nowhere/to/be/found"),
+    ],
+)
+async def test_a_webhook_names_the_variable_that_it_cannot_use(
+    there: Hook, monkeypatch: pytest.MonkeyPatch, variable: str, value: str
+) -> None:
+    monkeypatch.setitem(sys.modules, "socksio", None)  # The node does not install this package.
+    monkeypatch.setenv(variable, value)
+    reason = await send(there)
+    assert variable.upper() in reason
+    assert SECRET not in reason
+
+
 # The address is a secret.
 
 

@@ -12,6 +12,10 @@ def test_guide_has_at_most_ten_thousand_words_and_the_index_lists_each_page():
     assert sum(len(page.read_text().split()) for page in GUIDE) <= 10_000
 
 
+def test_readme_has_at_most_a_thousand_words():
+    assert len((ROOT / "README.md").read_text().split()) <= 1_000
+
+
 @pytest.mark.parametrize("page", GUIDE, ids=lambda page: page.stem)
 def test_each_page_has_an_example_with_output(page):
     lines = blocks("console", page)[0].splitlines()

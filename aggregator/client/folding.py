@@ -55,17 +55,25 @@ class FoldingReporter:
         message = self._builder.redact_message(message)
         stack = self._prepare(tuple(trace.lines))[1] if trace else ""
         shape = read_shape(message, (), stack)
-        key = hash((service, foreign, finding.level, type, shape.key if shape else (message, stack)))
-        known = recall(self._shapes, key, SHAPES)
-        if shape and (variant := known.find(shape)) is not None:
-            self._hold((known, variant), finding, service, foreign)
-        elif not shape and known.sent:  # an identical repeat needs no confirmation
-            self._hold((known, 0), finding, service, foreign)
-        else:
+        entries: list[Confirmations] = []
+        for key in shape.iterate_keys() if shape else [(message, stack)]:
+            known = recall(self._shapes, hash((service, foreign, finding.level, type, key)), SHAPES)
+            if shape and (variant := known.find(shape)) is not None:
+                self._hold((known, variant), finding, service, foreign)
+                return
+            entries.append(known)
+        if entries[0].sent and not (
+            shape and shape.values
+        ):  # An identical repeat needs no confirmation.
+            self._hold((entries[0], 0), finding, service, foreign)
+            return
+        for known in entries:
             known.sent += 1
-            # An answer may get lost or confirm nothing, so the 1st, 2nd, 4th, 8th … record asks.
-            answer = ShapeAnswer(shape, known) if shape and known.sent.bit_count() == 1 else None
-            self._send(self._describe(finding, service, foreign) | {"answer": answer})
+        # An answer may get lost or confirm nothing, so the 1st, 2nd, 4th, 8th … record asks.
+        asking = entries if entries[0].sent > 1 else entries[-1:]  # A new id alone is no reason to ask.
+        is_due = any(known.sent.bit_count() == 1 for known in asking)
+        answer = ShapeAnswer(shape, *entries) if shape and is_due else None
+        self._send(self._describe(finding, service, foreign) | {"answer": answer})
 
     def send_held(self) -> None:
         for record in self._held.values():

@@ -49,20 +49,28 @@ class Storms:
         shape = self._read_shape([each.message for each in capture.chain] or [capture.message])
         if shape is None:
             return None
-        known = recall(self._shapes, hash((capture.place, shape.key)), SHAPES)
-        if known.find(shape) is not None:
-            return None
-        known.sent += 1
+        entries: list[Confirmations] = []
+        for shape_key in shape.iterate_keys():
+            known = recall(self._shapes, hash((capture.place, shape_key)), SHAPES)
+            if known.find(shape) is not None:
+                return None
+            entries.append(known)
+        for known in entries:
+            known.sent += 1
         # An answer may get lost or confirm nothing, so the 2nd, 4th, 8th … record asks. Many shapes never recur.
-        return ShapeAnswer(shape, known) if known.sent > 1 and known.sent.bit_count() == 1 else None
+        is_due = any(known.sent > 1 and known.sent.bit_count() == 1 for known in entries)
+        return ShapeAnswer(shape, *entries) if is_due else None
 
     def find_error(self, key: Key) -> Hashable | None:
         """Return a value that all messages of this error share, if the node has confirmed that they are one error."""
         shape = self._read_shape(key[2]) if self._shapes else None
-        if shape is None or (known := self._shapes.get(hash((key[:2], shape.key)))) is None:
+        if shape is None:
             return None
-        variant = known.find(shape)
-        return None if variant is None else (known, variant)
+        for shape_key in shape.iterate_keys():
+            known = self._shapes.get(hash((key[:2], shape_key)))
+            if known and (variant := known.find(shape)) is not None:
+                return known, variant
+        return None
 
     def is_identical_repeat(self, key: Key) -> bool:
         """Return whether this very error occurred a moment ago. Such repeats need no confirmation."""

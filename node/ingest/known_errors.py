@@ -124,9 +124,9 @@ class Generations(Generic[T]):
 class Miss(NamedTuple):
     """A record that has to be signed."""
 
-    key: Hashable
+    key: tuple[int, int, int]
     shape: Shape | None = None  # It is set only if the record must be probed.
-    # The first key identifies the shape. The other keys add its fixed values, once for each known `Freedom`.
+    # Each key of the shape is followed by keys that add its fixed values, once for each known `Freedom`.
     shape_keys: Sequence[Hashable] = ()
 
 
@@ -196,12 +196,15 @@ class KnownErrors:
     def _look_up_shape(
         self, key: tuple[int, int, int], shape: Shape, is_asked: bool
     ) -> KnownError | Miss:
-        keys: list[Hashable] = [(key[0], key[1], hash(shape.key))]
-        for freedom in self._freedoms.get(keys[0]) or ():
-            keys.append(make_values_key(keys[0], shape, freedom))
-            if known := self._errors.get(keys[-1]):
-                self._note_values(key, known)
-                return known
+        keys: list[Hashable] = []
+        for each in shape.iterate_keys():
+            shape_key = key[0], key[1], hash(each)
+            keys.append(shape_key)
+            for freedom in self._freedoms.get(shape_key) or ():
+                keys.append(make_values_key(shape_key, shape, freedom))
+                if known := self._errors.get(keys[-1]):
+                    self._note_values(key, known)
+                    return known
         counts = [(self._signed.get(each) or 0) + 1 for each in keys]
         is_due = any(count in FIRST_PROBES or count % PROBE_EVERY == 0 for count in counts)
         return Miss(key, shape if is_asked or is_due else None, keys)
@@ -220,7 +223,8 @@ class KnownErrors:
         for key in set(miss.shape_keys):
             self._signed.put(key, (self._signed.get(key) or 0) + 1)
         if miss.shape and error.freedom:
-            key = miss.shape_keys[0]
+            keys = list(miss.shape.iterate_keys())
+            key = *miss.key[:2], hash(keys[-1] if error.freedom.has_free_ids else keys[0])
             freedoms = {error.freedom, *(self._freedoms.get(key) or ())}
             widest = sorted(freedoms, key=lambda each: (-len(each.free), each.free))
             self._freedoms.put(key, tuple(widest[:FREEDOMS]))

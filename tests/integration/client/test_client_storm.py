@@ -97,7 +97,7 @@ def test_a_folded_storm_of_many_errors_has_the_counts_of_single_records(tmp_path
 def test_users_who_first_appear_in_a_folded_storm_are_counted(tmp_path):
     code = """
         for number in range(10_000):
-            fail(f"order {number} is late", user=number // 50)
+            fail(f"order {number} of cart 9f1c{number:028x} is late", user=number // 50)
             if number == 1_500:
                 aggregator.flush(60)
     """

@@ -37,6 +37,12 @@ TRAPS = {
     "[Errno {}] the silo failed": ("5", "6", "28"),
     "the store answered '{}' at once": ("busy", "locked", "sqlite_corrupt"),
     "the mill sent {{'error': '{}'}}": ("jam", "fire"),
+    "the cart_{} is stuck": (
+        "9f1c2b7e4a6d4c0f",
+        "b4f2e9c1a7d5e3b8",
+        "1234567812345678",
+        "abcdefabcdefabcd",
+    ),
     "the gate refused {} again": ("4711", "1234567890123", SECRET),
 }
 
@@ -153,7 +159,8 @@ def test_folded_counts_arrive_when_the_log_stops(tmp_path, ending):
 class Confirming:
     """A client whose node confirms every shape at once."""
 
-    def __init__(self):
+    def __init__(self, shape=CONFIRMED):
+        self.shape = shape
         self.settings = SimpleNamespace(stack_trace=True, log_lines=20, env_allow=None, host="")
         self.worker = SimpleNamespace(flush=lambda _: True)
         self.counts = []
@@ -161,11 +168,24 @@ class Confirming:
     def report(self, message, service, severity, count=1, answer=None, **_):
         self.counts.append(((service, severity), count))
         if answer:
-            answer.give(True, {"shape": CONFIRMED})
+            answer.give(True, {"shape": self.shape})
 
 
 def as_finding(message, level="error"):
     return Finding(1, 1, message, level, None, [message])
+
+
+@pytest.mark.parametrize(
+    ("shape", "counts"),
+    [(None, [1] * 5 + [2] * 5), ({"free": [], "reserved": [], "free_ids": True}, [1, 2, 12])],
+)
+def test_lines_with_different_ids_are_folded_only_after_a_confirmation(shape, counts):
+    client = Confirming(shape)
+    reporter = FoldingReporter(client)
+    for number in range(15):
+        reporter.report(as_finding(f"sack 9f1c2b7e4a6d4c0{number % 5} is torn"), "mill")
+    reporter.close()
+    assert sorted(count for _, count in client.counts) == counts
 
 
 def test_services_and_levels_stay_apart_within_the_bounds_of_memory_and_count(monkeypatch):

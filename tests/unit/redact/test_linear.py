@@ -36,6 +36,7 @@ MODULES = modules_of(
     "aggregator.patterns",
     "aggregator.search",
     "aggregator.issues",
+    "aggregator.shapes",
     "aggregator.text",
     "aggregator.records",
     "aggregator.output",

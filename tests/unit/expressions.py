@@ -44,7 +44,7 @@ def _held(value: Any) -> Iterator[re.Pattern[str]]:
     if isinstance(value, re.Pattern):
         yield cast("re.Pattern[str]", value)
     elif isinstance(value, functools._lru_cache_wrapper):  # pyright: ignore[reportPrivateUsage]
-        if value.__wrapped__.__qualname__.startswith("lazy_pattern."):
+        if value.__wrapped__.__qualname__.startswith(("lazy_pattern.", "<lambda>")):
             yield from _held(value())
     elif isinstance(value, dict):
         yield from _held([*cast("dict[Any, Any]", value).values()])

@@ -19,8 +19,8 @@ UNFOLDED_STORM = 10_000  # The baseline of `follow` is slower, so it gets fewer 
 SDK_EVENTS, SDK_BURST = 1_600, 4_000
 LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # The last value is the goal.
 NEW_ERRORS = 1_000  # These are so few that the node stores an occurrence of each error.
-IDLE_SECONDS = 30.0
-COLUMNS = "| {:<33} | {:>9} | {:<22} | {:>9} | {:>5} | {:<11} |"
+IDLE_SECONDS = 120.0
+COLUMNS = "| {:<33} | {:>9} | {:<22} | {:>9} | {:>14} | {:<11} |"
 
 
 def show(*cells: str) -> None:
@@ -31,12 +31,19 @@ def show_alone(name: str, figure: str, goal: str = "") -> None:
     show(name, figure, "", "", "", goal)
 
 
+def round_figure(value: float) -> str:
+    """The rounds differ by ten per cent or more, so a third digit would be noise."""
+    return f"{float(f'{value:.2g}'):,.10g}"
+
+
 def compare(
     name: str, ours: list[float], baseline: str, theirs: list[float], unit: str, goal: str = ""
 ) -> None:
-    a, b = median(ours), median(theirs)
-    first, second = (f"{each:,.{1 if each < 100 else 0}f}{unit}" for each in (a, b))
-    show(name, first, baseline, second, f"{a / b:.2f}", goal)
+    """Show the medians, and the lowest and highest ratio of the rounds."""
+    first, second = (round_figure(median(each)) + unit for each in (ours, theirs))
+    ratios = [a / b for a, b in zip(ours, theirs, strict=True)]
+    spread = dict.fromkeys(map(round_figure, (min(ratios), max(ratios))))
+    show(name, first, baseline, second, " to ".join(spread), goal)
 
 
 def measure_socket(rounds: int) -> str:
@@ -87,18 +94,16 @@ def measure_sentry(rounds: int) -> str:
         unstored.append(sdk_port.cost_of_first_events(requests, is_storing=False))
     compare("CPU per stored Sentry event", stored, "storing no occurrences", unstored, " µs")
     counted = sdk_port.count_burst(SDK_BURST)
-    compare("Sentry events counted in a burst", [counted], "events sent", [SDK_BURST], "", "1")
+    show("Sentry events counted in a burst", f"{counted:,}", "events sent", f"{SDK_BURST:,}", "", "all")
     return ""
 
 
 def measure_occurrences(_rounds: int) -> str:
     largest, *_ = occurrences.fill_and_search(16 * 2**20, times=10)
-    compare(
-        "peak size of occurrences.db", [largest / 2**20], "its size limit", [16], " MiB", "1 or less"
-    )
+    show_alone("peak size of occurrences.db", f"{largest / 2**20:.1f} MiB", "16 or less")
     _, by_id, by_tag = occurrences.fill_and_search(256 * 2**20, times=1)
-    show_alone("CPU per occurrence search, by id", f"{by_id:.3f} s", "0.3 or less")
-    show_alone("CPU per occurrence search, by tag", f"{by_tag:.3f} s")
+    show_alone("CPU per occurrence search, by id", f"{by_id:.1g} s", "0.3 or less")
+    show_alone("CPU per occurrence search, by tag", f"{by_tag:.1g} s")
     return ""
 
 
@@ -140,14 +145,14 @@ def cost_of_new_error() -> tuple[float, float]:
 def measure_new_errors(rounds: int) -> str:
     costs = [cost_of_new_error() for _ in range(rounds)]
     for index, name in enumerate(("CPU to acknowledge a new error", "CPU to also store its occurrence")):
-        show_alone(name, f"{median(each[index] for each in costs):,.0f} µs")
+        show_alone(name, f"{round_figure(median(each[index] for each in costs))} µs")
     return ""
 
 
 def measure_idle(_rounds: int) -> str:
     found = idle_fleet(3, IDLE_SECONDS)
-    show_alone("memory when idle", f"{mean(found['memory_mib']):.1f} MiB", "90 or less")
-    show_alone("share of a core when idle", f"{found['cpu_percent_mean']:.2f} %", "0.7 or less")
+    show_alone("memory when idle", f"{mean(found['memory_mib']):.0f} MiB", "90 or less")
+    show_alone("share of a core when idle", f"{found['cpu_percent_mean']:.1f} %", "0.7 or less")
     return ""
 
 

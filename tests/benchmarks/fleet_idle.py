@@ -21,7 +21,7 @@ from tests.fleet.fleet import FleetNode
 from tests.fleet.founding import NAMES, Founded, found, listening
 
 QUIET = 60.0  # seconds of the measurement
-WARM = 10.0  # seconds after all nodes have settled, until work of the start is over
+WARM = 30.0  # seconds after all nodes have settled, until work of the start is over
 WINDOW = 900  # seconds, the default
 KIB = 1024
 CONFIG = """\

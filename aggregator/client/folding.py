@@ -62,9 +62,8 @@ class FoldingReporter:
                 self._hold((known, variant), finding, service, foreign)
                 return
             entries.append(known)
-        if entries[0].sent and not (
-            shape and shape.values
-        ):  # An identical repeat needs no confirmation.
+        # An identical repeat needs no confirmation.
+        if entries[0].sent and not (shape and shape.values):
             self._hold((entries[0], 0), finding, service, foreign)
             return
         for known in entries:

@@ -2,9 +2,8 @@
 
 import base64
 import subprocess
+import sys
 from importlib.metadata import version
-
-from ruff import find_ruff_bin
 
 from tests.demo.cast import NODES
 from tests.demo.hub import Hub, Issue
@@ -14,7 +13,7 @@ from tests.fleet.workflows import failing, job_log
 
 REPOSITORY = "acme/site"
 FILE, TIDY, UNTIDY = "prices.py", 'PRICES = {"tea": 3}\n', "PRICES = {'tea':3,  'cake':4}\n"
-WORKFLOW = f"""\
+WORKFLOW = """\
 name: CI
 on: push
 jobs:
@@ -22,15 +21,16 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
-      - run: pip install ruff=={version("ruff")}
+      - run: pip install ruff=={version}
       - run: ruff format --check
 """
 
 
 def break_formatting(stage: Stage) -> str:
     site, first = stage.hub.at(REPOSITORY), NODES[:1]
+    workflow = WORKFLOW.format(version=version("ruff"))
     site.steer(
-        "repositories", full_name=REPOSITORY, files={FILE: TIDY, ".github/workflows/ci.yml": WORKFLOW}
+        "repositories", full_name=REPOSITORY, files={FILE: TIDY, ".github/workflows/ci.yml": workflow}
     )
     run_workflow(stage, site)
     stage.command(NODES, "config", "set", "github.routes.site", REPOSITORY)
@@ -82,7 +82,7 @@ def run_workflow(stage: Stage, site: Hub) -> str:
     folder = stage.directory / "runner"
     folder.mkdir(exist_ok=True)
     (folder / FILE).write_bytes(base64.b64decode(site.read(f"contents/{FILE}")["content"]))
-    command = [find_ruff_bin(), "format", "--check", "--isolated", "--no-cache"]
+    command = [sys.executable, "-m", "ruff", "format", "--check", "--isolated", "--no-cache"]
     ran = subprocess.run(command, cwd=folder, env={}, capture_output=True, text=True, check=False)
     job = {"name": "format", "log": job_log(*ran.stdout.splitlines(), command="ruff format --check")}
     return site.steer("runs", conclusion="failure" if ran.returncode else "success", jobs=[job])[

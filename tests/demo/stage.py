@@ -9,11 +9,9 @@ import shlex
 import shutil
 import sys
 from collections.abc import Generator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from importlib.metadata import version
 from pathlib import Path
-
-from ruff import find_ruff_bin
 
 import node
 from tests.demo.actor import Actor, free_ports
@@ -27,8 +25,11 @@ from tests.short_paths import make_short_directory
 INDEX = {
     "Flask": ("3.1.0", "flask"),
     "PyYAML": ("6.0.3", "yaml"),
-    "ruff": (version("ruff"), Path(find_ruff_bin())),
 }
+with suppress(ModuleNotFoundError):  # Only the full demo needs ruff, so `make demo` does not install it.
+    from ruff import find_ruff_bin
+
+    INDEX["ruff"] = (version("ruff"), Path(find_ruff_bin()))
 PACKAGES = Path(node.__file__).resolve().parents[1]
 SHOP = Path(__file__).parent / "shop"
 AT_ONCE = 6  # programs that run at the same time

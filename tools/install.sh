@@ -46,7 +46,7 @@ program() {
     mkdir -p "$dest$prefix/lib" "$dest$bin"
     new=$dest$home.new
     rm -rf "$new"
-    sh tools/venv.sh "$python" "$new" --no-compile
+    INSTALLER=pip sh tools/venv.sh "$python" "$new" --no-compile
     shell_files "$new/bin/python"
     settle "$new"
     replace_program "$new"

@@ -45,6 +45,7 @@ PAGES: dict[str, Page] = {
     "/jobs": pages.jobs,
     "/ci": pages.ci,
     "/activity": pages.activity,
+    "/latest-releases": pages.latest_releases,
     "/health": pages.health,
     "/{other:path}": pages.missing,
 }

@@ -30,7 +30,17 @@ from tests.fleet.shop import eventually
 from tests.sender import error
 from tests.web.stage import command, web_process
 
-PATHS = ("/", f"/errors/{name(1)}", "/patterns", "/machines", "/jobs", "/ci", "/activity", "/health")
+PATHS = (
+    "/",
+    f"/errors/{name(1)}",
+    "/patterns",
+    "/machines",
+    "/jobs",
+    "/ci",
+    "/activity",
+    "/health",
+    "/latest-releases",
+)
 
 
 @pytest.fixture(scope="module")

@@ -94,6 +94,21 @@ def test_the_tab_of_releases_leads_to_the_error_that_a_release_brought(visit):
     expect(page.locator("figure", has_text="By month")).to_be_visible()
 
 
+def test_latest_releases_replace_their_link_without_moving_the_list(visit):
+    page, requests = visit(viewport={"width": 390, "height": 900}), []
+    expect(page.locator("#latest a")).to_have_count(3)
+    place = page.locator(".list").bounding_box()["y"]
+    page.route("**/latest-releases", lambda route: requests.append(route))
+    page.goto("/")
+    expect(page.locator("#latest a")).to_have_attribute("href", "/releases")
+    assert page.locator(".list").bounding_box()["y"] == place
+    for text in ("first answer", "renewed answer"):
+        eventually(lambda: page.title() and requests, "the page asks for the releases")
+        requests.pop().fulfill(body=text)
+        expect(page.locator("#latest")).to_have_text(text)
+        page.evaluate("void refreshLive()")
+
+
 def test_keyboard_searches_selects_and_merges(visit):
     page = visit()
 
@@ -213,6 +228,7 @@ def test_page_says_while_the_node_does_not_answer(visit):
     page = visit()
     page.goto("/")
     expect(page.locator("#health")).not_to_have_text("Status")
+    expect(page.locator("#latest")).to_contain_text("2.1.0")
     page.route("**/*", lambda route: route.fulfill(status=503))
     page.evaluate("refreshLive()")
     expect(page.locator("#stale")).to_be_visible()
@@ -356,6 +372,7 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
         "/activity",
     ):
         assert page.goto(path).ok
+        expect(page.get_by_text("Show the releases")).to_have_count(0)
         assert page.evaluate("document.documentElement.scrollWidth") <= width, path
         page.evaluate("void (isInUse = () => true)")  # The page must not change during the audit.
         page.evaluate(axe)

@@ -13,7 +13,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.text import clock_time
 from node.api.schemas.code import CodeFacts, CommitRow
 from node.api.schemas.errors import Detail, ErrorPage, ErrorRow, IssueRef
-from node.api.schemas.releases import ReleaseList
 from node.cli.errors.detail import detail_text
 from node.cli.errors.listing import errors_table
 from node.web import pages
@@ -39,7 +38,7 @@ def list_page(rows_by_state, repositories=()):
         )  # fmt: skip
 
     request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []})
-    node = SimpleNamespace(search=search, releases=lambda _: ReleaseList([]))
+    node = SimpleNamespace(search=search)
     return render(pages.errors(node, request), request, "read").body.decode()
 
 

@@ -68,13 +68,26 @@ async function refreshHealth() {
 }
 if (one("#health")) refreshHealth();
 
+async function refreshReleases() {
+  const tile = one("#latest");
+  const page = tile && (await load(tile.dataset.source));
+  if (!page) return;
+  const hadFocus = tile.contains(document.activeElement);
+  tile.replaceChildren(...page.body.childNodes);
+  if (hadFocus) tile.querySelector("a")?.focus();
+}
+refreshReleases();
+
 async function refreshLive() {
   const page = !document.hidden && !isInUse() && (await load(one("#live").dataset.source));
   const fresh = page && page.querySelector("#live");
   if (fresh && !isInUse()) {
+    // The tile keeps its releases until the new ones arrive, so that it does not flicker.
+    if (one("#latest")) fresh.querySelector("#latest")?.replaceWith(one("#latest"));
     one("#live").replaceWith(fresh);
     document.title = page.title;
     enhance();
+    await refreshReleases();
   }
   scheduleLive();
 }

@@ -257,9 +257,11 @@ def _combine(members: list[Entry]) -> Entry:
     )
 
 
-def in_order(entries: Sequence[Entry], sort: str, now: float, most: int) -> Slowly[Iterator[Entry]]:
+def in_order(
+    entries: Sequence[Entry], sort: str, now: float, most: int, new_span: float = DAY
+) -> Slowly[Iterator[Entry]]:
     """The entries in this order: at least the first `most`, or all if that is 0."""
-    new = now - DAY
+    new = now - new_span
     keys: dict[str, Callable[[Entry], tuple[Any, ...]]] = {
         "": lambda each: (-each.severity, -each.count, -each.newest, each.signature),
         "new": lambda each: (-each.first, each.signature),

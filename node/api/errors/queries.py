@@ -82,7 +82,7 @@ class ErrorList:
         100,000 rows as objects would take twice the memory.
         """
         await self._catch_up()
-        matches = Matches()
+        matches, new_span = Matches(), self._search.find_new_span(wanted)
         if wanted == ErrorFilter(limit=wanted.limit, list_machines=wanted.list_machines):
             # the ledger has this order at hand
             ledger, scope, bins = self._known.ledger, Scope(), self._search.bins_from(None)
@@ -93,25 +93,20 @@ class ErrorList:
             )
         else:
             (found, scope, bins), matches = await self._select(wanted, folded=False)
-            entries, _ = await run_in_slices(cut_page(found, wanted, self._clock.now()))
-        return await run_in_slices(
-            self._error_rows.list_entries(
-                entries, Listing(scope, bins, wanted.list_machines, {}, matches), _encode_row
-            )
-        )
+            entries, _ = await run_in_slices(cut_page(found, wanted, self._clock.now(), new_span))
+        listing = Listing(scope, bins, wanted.list_machines, {}, matches, new_span)
+        return await run_in_slices(self._error_rows.list_entries(entries, listing, _encode_row))
 
     async def search(self, wanted: ErrorFilter) -> ErrorPage:
         """Raises `BadFilterError`."""
         await self._catch_up()
         (found, scope, bins), matches = await self._select(wanted, folded=True)
-        entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
+        new_span = self._search.find_new_span(wanted)
+        entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now(), new_span))
         entries.sort(key=matches.has_occurrence, reverse=True)
-        page = await run_in_slices(sum_up(found, bins, self._clock.now()))
-        rows = await run_in_slices(
-            self._error_rows.list_entries(
-                entries, Listing(scope, bins, wanted.list_machines, {}, matches), self._name_row
-            )
-        )
+        page = await run_in_slices(sum_up(found, bins, self._clock.now(), new_span))
+        listing = Listing(scope, bins, wanted.list_machines, {}, matches, new_span)
+        rows = await run_in_slices(self._error_rows.list_entries(entries, listing, self._name_row))
         policy = self._index.policy
         repositories = {each.lower() for each in (policy.repository, *policy.routes.values()) if each}
         is_exact = page.exact and not any(
@@ -125,6 +120,7 @@ class ErrorList:
             exact=is_exact,
             reach=matches.reach,
             lookback=round(self._settings.config.bundle.lookback),
+            new_since=wanted.new_since or msgspec.UNSET,
         )
 
     async def _catch_up(self) -> None:

@@ -61,6 +61,7 @@ class Listing(NamedTuple):
     machines: str  # see `ErrorFilter.list_machines`
     names: dict[int, tuple[str, str]]  # peer id and host name of the machines that were read so far
     matches: Matches = Matches()
+    new_span: float = DAY  # An error is new for this many seconds.
 
 
 class Standing(msgspec.Struct, gc=False):
@@ -131,7 +132,7 @@ class RowBuilder:
             row,
             matched=sum(count for _, count in times),
             trend=listing.bins.spread(times),
-            new=entry.first > self._clock.now() - DAY,
+            new=entry.first > self._clock.now() - listing.new_span,
             rise=entry.rise,
             first_seen=rfc3339(entry.first),
             first_release=entry.first_release,

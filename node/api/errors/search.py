@@ -229,7 +229,12 @@ class Search:
                     entries[place] = replace(entry, first=first.at, first_release=first.release)
         return entries
 
-    def _find_start(self, since: str) -> float | None:
+    def find_new_span(self, wanted: ErrorFilter) -> float:
+        """For how many seconds an error counts as new. Raises `BadFilterError`."""
+        start = self._find_start(wanted.new_since, "new_since")
+        return DAY if start is None else self._context.clock.now() - start
+
+    def _find_start(self, since: str, field: str = "since") -> float | None:
         """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""
         if not since.strip():
             return None
@@ -237,7 +242,7 @@ class Search:
         try:
             start = now - seconds_since(since, now)
         except BadTimeError as error:
-            raise BadFilterError(f"since: {error}") from None
+            raise BadFilterError(f"{field}: {error}") from None
         step = DAY if start < self._known.ledger.horizon else self._context.settings.config.bundle.window
         return start // step * step
 
@@ -317,27 +322,29 @@ def _add_filters(wanted: ErrorFilter, filters: list[Pair]) -> ErrorFilter:
     return wanted
 
 
-def cut_page(entries: list[Entry], wanted: ErrorFilter, now: float) -> Slowly[tuple[list[Entry], int]]:
+def cut_page(
+    entries: list[Entry], wanted: ErrorFilter, now: float, new_span: float = DAY
+) -> Slowly[tuple[list[Entry], int]]:
     """The entries of the wanted page in order, and the number of those on all pages."""
     if wanted.change == "new":
-        entries = yield from keep(entries, lambda each: each.first > now - DAY)
+        entries = yield from keep(entries, lambda each: each.first > now - new_span)
     elif wanted.change == "rising":
         entries = yield from keep(entries, lambda each: each.rise)
     size = wanted.limit or len(entries)
     end, page = min(wanted.page * size, len(entries)), list[Entry]()
-    ordered = yield from in_order(entries, wanted.sort, now, end)
+    ordered = yield from in_order(entries, wanted.sort, now, end, new_span)
     for entry in islice(ordered, end):
         yield
         page.append(entry)
     return page[(wanted.page - 1) * size :], len(entries)
 
 
-def sum_up(entries: list[Entry], bins: Bins, now: float) -> Slowly[ErrorPage]:
+def sum_up(entries: list[Entry], bins: Bins, now: float, new_span: float = DAY) -> Slowly[ErrorPage]:
     """A page without rows."""
-    occurrences, rising, is_exact, new, yesterday = 0, 0, True, Counter[str](), now - DAY
+    occurrences, rising, is_exact, new, new_after = 0, 0, True, Counter[str](), now - new_span
     for chunk in chunks(entries):
         yield
-        new.update([each.first_release for each in chunk if each.first > yesterday])
+        new.update([each.first_release for each in chunk if each.first > new_after])
         for each in chunk:
             occurrences += each.count
             if each.rise:

@@ -43,6 +43,9 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
     sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
     # A row can have thousands of machines. With `count` it names one only if there is no other.
     list_machines: Literal["all", "count", "none"] = "all"
+    new_since: str = (
+        ""  # An error is new if it began in this period, such as 7d. The default is 24 hours.
+    )
 
     def __post_init__(self) -> None:
         # Rows have the old words, and an older node understands no others.
@@ -105,7 +108,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     matched: int = 0  # occurrences that match the filter
     exact: bool = True  # False: the filter only selected this row, so `matched` may be too high
     trend: list[int] = []  # `matched` over time, the newest last
-    new: bool = False  # first seen within 24 hours
+    new: bool = False  # first seen within 24 hours, or within `ErrorFilter.new_since`
     rise: float = 0.0  # its rate divided by its usual rate; 0 unless it is rising
     first_release: str = ""
     members: int = 1  # errors that share this row of an `ErrorPage`
@@ -151,6 +154,8 @@ class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     repositories: list[str] = []  # that get the issues of the fleet
     reach: Reach | None = None  # if the text was searched in occurrences
     lookback: int = 86_400  # The list covers this many seconds unless the filter has `since` or `text`.
+    # The node repeats this field of the filter if it was given. An older node ignores the field.
+    new_since: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Series(msgspec.Struct, frozen=True):

@@ -36,6 +36,12 @@ def explain_no_match(wanted: ErrorFilter, page: ErrorPage, where: str = "") -> s
     return " ".join(filter(None, [*sentences, _advise_on_text(wanted.text, page)]))
 
 
+def describe_new(page: ErrorPage) -> str:
+    """Which errors the node has counted as new, such as `first seen in the last 7 days`."""
+    since = page.new_since if isinstance(page.new_since, str) else "24h"
+    return f"first seen {_describe_period(ErrorFilter(since=since), page)}"
+
+
 def _advise_on_text(text: str, page: ErrorPage) -> str:
     pairs = [each for each in find_pairs(text, is_pasted=False) if each.key in ERROR_FILTERS]
     if misplaced := [each.key for each in pairs if not ERROR_FILTERS[each.key].in_text]:

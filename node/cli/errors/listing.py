@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
 from aggregator.upgrade.names import serve_old_names
+from node.api.critical import CriticalErrors, find_critical
 from node.api.schemas.errors import (
     ErrorFilter,
     ErrorPage,
@@ -38,7 +39,7 @@ from node.api.words.occurrences import kept_text
 from node.api.words.search import explain_no_match
 from node.cli.command import Answer, Cli
 from node.cli.errors.occurrences import reach_lines, rows_table
-from node.cli.tables import GAP, fields, table
+from node.cli.tables import BOLD, GAP, fields, paint, table, wrap
 
 SHOWN = 50  # errors on a terminal without --limit
 LINE = 80  # characters
@@ -76,7 +77,19 @@ def errors(
     found = cli.node.search(replace(wanted, list_machines="none"))
     if note := period_note(since):
         print(note, file=sys.stderr)
-    return Answer(found.rows, lambda _: "\n".join([page_text(found, wanted), *reach_lines(found.reach)]))
+    omitted = find_critical(cli.node, wanted, found, without=found.rows)
+    notes = [*reach_lines(found.reach), *_critical_lines(omitted)]
+    if omitted.rows and not found.rows:  # A bare "No errors" would contradict the critical errors.
+        return Answer(found.rows, "\n".join([*wrap(explain_no_match(wanted, found), 0), *notes]))
+    return Answer(found.rows, lambda _: "\n".join([page_text(found, wanted), *notes]))
+
+
+def _critical_lines(omitted: CriticalErrors) -> list[str]:
+    if not omitted.rows:
+        return []
+    heading = paint("Unresolved critical errors of the last 7 days that are not listed above:", BOLD)
+    more = ["To list all of them, use --severity critical --since 7d"] if omitted.has_more else []
+    return ["", heading, errors_table(omitted.rows), *more]
 
 
 def search_text(words: Sequence[str]) -> str:

@@ -95,8 +95,8 @@ const scheduleLive = () => setTimeout(refreshLive, 1000 * one("#live").dataset.s
 if (one("#live[data-source]")) scheduleLive();
 
 function move(step) {
-  const rows = all("li.row");
-  const now = rows.indexOf(document.activeElement.closest("li.row"));
+  const rows = all("#critical li, li.row");
+  const now = rows.indexOf(document.activeElement.closest("li"));
   rows[Math.max(now + step, 0)]?.querySelector(".title").focus();
 }
 

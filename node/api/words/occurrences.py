@@ -5,6 +5,8 @@ from node.api.schemas.errors import ErrorRow
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 
 NONE_KEPT = "No occurrences of this error are stored. They may have expired, or been erased."
+_PACKAGE = "packages."
+_LATER_TAGS = {"route": 1, "gpu_driver": 2}
 
 
 def kept_text(row: ErrorRow) -> str:
@@ -32,11 +34,27 @@ def share_text(count: int, found: OccurrenceList) -> str:
     return f"{count:,} of {found.compared:,} {kind}"
 
 
+def select_common_tags(found: OccurrenceList) -> dict[str, dict[str, int]]:
+    """The program's own tags, and then the route and the GPU driver."""
+    tags = [tag for tag in found.common if not tag.startswith(_PACKAGE)]
+    tags.sort(key=lambda tag: _LATER_TAGS.get(tag, 0))
+    return {tag: found.common[tag] for tag in tags}
+
+
+def select_differing_versions(found: OccurrenceList) -> dict[str, dict[str, int]]:
+    """A package that has the same version in all occurrences says nothing about them."""
+    return {
+        tag: values
+        for tag, values in found.common.items()
+        if tag.startswith(_PACKAGE) and len(values) > 1
+    }
+
+
 def common_texts(found: OccurrenceList) -> list[tuple[str, str]]:
     """Such as `tenant` and `north: 38 of 40 kept, south: 2 of 40 kept`."""
     return [
         (tag, ", ".join(f"{value}: {share_text(count, found)}" for value, count in values.items()))
-        for tag, values in found.common.items()
+        for tag, values in (select_common_tags(found) | select_differing_versions(found)).items()
     ]
 
 

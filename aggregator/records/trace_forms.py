@@ -4,11 +4,17 @@ A form leaves out what a record does not keep, such as arguments and the name of
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 from typing import NamedTuple
 
 from aggregator.output.raised import CAUSE, CONTEXT
 from aggregator.records.languages import PYTHON
 from aggregator.records.record import MESSAGE, ErrorRecord, Frame, Link
+from aggregator.text import plural
+
+
+class FoldedFrame(Frame, frozen=True):
+    """A frame of a library. Neighbouring frames of this type are printed as one line."""
 
 
 class Thrown(NamedTuple):
@@ -56,9 +62,18 @@ class TraceForm:
         return thrown.heading
 
     def stack(self, frames: Iterable[Frame]) -> Iterator[str]:
-        for number, frame in enumerate(frames):
-            yield self.lead.format(number) + self.frame(frame)
-            yield from self.details(frame)
+        return self._list_frames(
+            (frame, self.lead.format(number) + self.frame(frame)) for number, frame in enumerate(frames)
+        )
+
+    def _list_frames(self, described: Iterable[tuple[Frame, str]]) -> Iterator[str]:
+        for is_folded, run in groupby(described, lambda pair: isinstance(pair[0], FoldedFrame)):
+            if is_folded:
+                indent = self.lead.removesuffix(self.lead.lstrip())
+                yield indent + _describe_folded([frame for frame, _ in run])
+            else:
+                for frame, text in run:
+                    yield from (text, *self.details(frame))
 
     def details(self, frame: Frame) -> Iterator[str]:
         indent = " " * (len(self.lead.format(0).expandtabs()) + 2)
@@ -194,9 +209,10 @@ class _Php(TraceForm):
         yield f"{heading} in {_locate(frames[0])}"
         yield from self.details(frames[0])
         yield "Stack trace:"
-        for number, caller in enumerate(frames[1:]):
-            yield f"#{number} {caller.file}({caller.line}): {self._call(frames[number])}"
-            yield from self.details(caller)
+        yield from self._list_frames(
+            (caller, f"#{number} {caller.file}({caller.line}): {self._call(frames[number])}")
+            for number, caller in enumerate(frames[1:])
+        )
         yield f"#{len(frames) - 1} {self._call(frames[-1])}"
 
 
@@ -239,6 +255,12 @@ FORMS: dict[str, TraceForm] = {
     "native": _Native(),
     "other": TraceForm(),
 }
+
+
+def _describe_folded(frames: list[Frame]) -> str:
+    """Name the modules at both ends, as in `... 12 library frames (uvicorn.server to fastapi.routing)`."""
+    ends = dict.fromkeys(each.module for each in (frames[0], frames[-1]) if each.module)
+    return f"... {plural(len(frames), 'library frame')}" + (f" ({' to '.join(ends)})" if ends else "")
 
 
 def _locate(frame: Frame) -> str:

@@ -134,6 +134,7 @@ def add_queries(verbs: Verbs) -> None:
         "show one error with its stack trace, machines and history",
     )
     verb.flag("--markdown", "print Markdown, for a chat or a coding agent")
+    verb.flag("--all-frames", "also print the stack frames of libraries")
     verb.text("name", f"{ERROR}; or the name of one occurrence", metavar="ERROR")
     verb = verbs.add_query(
         "occurrences",

@@ -3,6 +3,7 @@
 import textwrap
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from functools import partial
 
 from aggregator.counts.affected import users
 from aggregator.text import plural
@@ -76,24 +77,24 @@ def _month_lines(lifetime: Lifetime | None) -> list[tuple[str, str]]:
     ]
 
 
-def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
+def show(cli: Cli, name: str, markdown: bool = False, all_frames: bool = False) -> Answer:
     from node.api.words.markdown import (
         error_markdown,  # slow to import, and the other commands do without
     )
 
     listed = OccurrenceFilter(limit=_OCCURRENCES, nearby=True, samples=True) if cli.for_people else None
-    return Answer(
-        cli.node.show(name, listed, brief=cli.for_people), error_markdown if markdown else detail_text
-    )
+    text = error_markdown if markdown else partial(detail_text, all_frames=all_frames)
+    return Answer(cli.node.show(name, listed, brief=cli.for_people), text)
 
 
-def detail_text(detail: Detail) -> str:
+def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     import msgspec
 
     from aggregator.issues.text.advice import advise
     from aggregator.records.facts import describe_shortages
     from aggregator.records.record import ErrorRecord
-    from aggregator.records.traceback_text import list_context, trace
+    from aggregator.records.traceback_text import list_context
+    from node.cli.errors.stack import trace_lines
 
     if detail.errors and detail.errors[0].outage == detail.group:
         parts = [outage_text(detail.errors, detail.title), errors_table(detail.errors)]
@@ -127,7 +128,7 @@ def detail_text(detail: Detail) -> str:
         parts += detail_parts(detail)
     if detail.records:  # --json shows all of them
         record = msgspec.convert(detail.records[0], ErrorRecord)
-        lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
+        lines = trace_lines(record, all_frames=all_frames)
         heading = [paint(_EXAMPLE, BOLD)] if detail.occurrences.rows and not detail.opened else []
         parts.append("\n".join([*heading, *(line and safe(line) for line in lines)]))
         if shortages := describe_shortages(record):

@@ -4,7 +4,7 @@ import re
 from typing import Literal
 
 from aggregator.issues.text.render import MUTE_CHARS
-from aggregator.notify.events import FIRST, Event, Notification
+from aggregator.notify.events import FIRST, Event, Notification, abbreviate_release
 from aggregator.text import how_often
 
 EVENTS = 10  # in one notification; further ones are counted
@@ -56,14 +56,13 @@ def _paragraph(event: Event, form: Form) -> str:
     lines = [_inert(_headline(event), TEXT_CHARS)]
     if event.title:
         others = event.machine_count - len(event.machines)
+        first, *releases = map(abbreviate_release, [event.first_release, *event.releases])
         facts = [
             f"{event.severity}, {how_often(event.count, event.at_least)}",
             _names("in", event.environments),
             _names("service", event.services),
-            _names("release", event.releases),
-            _names(
-                "first seen in", [] if event.releases == [event.first_release] else [event.first_release]
-            ),
+            _names("release", releases),
+            _names("first seen in", [] if releases == [first] else [first]),
             _names("on", event.machines) + (f" and {others:,} more" if others > 0 else ""),
             _names("error", [event.group[:MUTE_CHARS]]),
         ]

@@ -21,6 +21,7 @@ from aggregator import limits
 from aggregator.cluster.messages import Presence
 from aggregator.counts.facets import Facet
 from aggregator.counts.history import DAY
+from aggregator.counts.release_names import shorten_release
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
@@ -38,7 +39,7 @@ from aggregator.state.lookups import rules_of
 from aggregator.state.outages import is_outage, members_of
 from aggregator.state.rules import DEFAULT_CHAT
 from aggregator.steps import Slowly
-from aggregator.text import how_often, one_line, plain, plural, rfc3339, truncate
+from aggregator.text import BREAK, how_often, one_line, plain, plural, rfc3339, truncate
 
 TEXT_BYTES = 300
 SERVICES = 3  # named in an event; likewise releases and machines
@@ -191,7 +192,7 @@ def describe(
     about = ", ".join([severity, how_often(total.count, total.at_least), *services])
     about += f", in {' and '.join(event.environments)}" if event.environments else ""
     release = "" if is_outage(event.group) else name_release(first_release(event.group, known))
-    about += f", first seen in release {release}" if release else ""
+    about += f", first seen in release {abbreviate_release(release)}" if release else ""
     machines, further = yield from machines_of(total, known, counts)
     text = f"{event.text}: {title} ({about})"
     return replace(
@@ -245,8 +246,13 @@ def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
 
 
 def name_release(release: str) -> str:
-    """A commit stays whole, so that people can copy it. It links to nothing in a chat."""
+    """A commit stays whole, so that the program that reads the JSON can use it."""
     return release if re.fullmatch(r"[0-9a-f]{40}", release) else harmless(release)
+
+
+def abbreviate_release(name: str) -> str:
+    """A result of `name_release` as people read it, with seven digits of a commit."""
+    return plain(shorten_release(name.replace(BREAK, "")))
 
 
 def harmless(text: str) -> str:

@@ -6,11 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, cast
 
+from aggregator.counts.release_names import shorten_release
 from aggregator.limits import HISTORY_DAYS
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
 from aggregator.times import seconds_since
-from node.api.schemas.errors import DecisionRow, ErrorRow, Listed, Shares
+from node.api.schemas.errors import DecisionRow, ErrorRow, Event, Listed, Shares
 from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
 from node.api.schemas.status import Status
@@ -381,13 +382,22 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
         ("Releases", shares.releases, shares.total),
         ("Environments", shares.environments, shares.total),
     ):
-        names = [f"{name}: {n:,} ({percent(n, total)})" if n else name for name, n in counts.items()]
+        shown = [
+            (shorten_release(name) if label == "Releases" else name, n) for name, n in counts.items()
+        ]
+        names = [f"{name}: {n:,} ({percent(n, total)})" if n else name for name, n in shown]
         further = len(names[SHARES:]) + (shares.further_machines if label == "Machines" else 0)
         more = f" and {further:,} more" if further else ""
         partly = f"; of {total:,} with a known machine" if 0 < total < shares.total else ""
         if names:
             texts.append((label, ", ".join(names[:SHARES]) + more + partly))
     return texts
+
+
+def event_text(event: Event) -> str:
+    """An entry of an error's history, with seven digits of a commit."""
+    before, words, release = event.text.partition(" in release ")
+    return before + words + shorten_release(release)
 
 
 def author_text(decision: DecisionRow) -> str:

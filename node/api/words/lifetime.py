@@ -4,6 +4,7 @@ from datetime import date, datetime
 
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.months import KEPT_MONTHS
+from aggregator.counts.release_names import shorten_release
 from aggregator.text import long_date
 from node.api.schemas.errors import Lifetime, MonthCount
 
@@ -34,7 +35,7 @@ def list_quiet_facts(lifetime: Lifetime) -> list[tuple[str, str]]:
     facts = [
         ("Times", f"{lifetime.total:,} in {KEPT_MONTHS} months" if lifetime.total else ""),
         ("Seen", f"first on {name_day(lifetime.first_seen)}{last}"),
-        ("First release", lifetime.first_release),
+        ("First release", shorten_release(lifetime.first_release)),
         ("Services", ", ".join(lifetime.services)),
         ("Issue", f"{issues} (closed)" if lifetime.closed else issues),
     ]

@@ -3,6 +3,7 @@
 import msgspec
 
 from aggregator import limits
+from aggregator.counts.release_names import shorten_release
 from aggregator.issues.text.advice import advise
 from aggregator.issues.triage.orders import reason_of
 from aggregator.occurrences.terms import read_tags, read_version_tags
@@ -93,7 +94,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
             "Seen",
             f"{how_often(detail.shares.total, row.at_least)}, first {row.first_seen}, last {row.last_seen}",
         ),
-        ("First release", row.first_release and exact_span(row.first_release)),
+        ("First release", row.first_release and exact_span(shorten_release(row.first_release))),
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
         ("By month", list_months(detail.lifetime)),

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from aggregator.counts.affected import users
+from aggregator.counts.release_names import shorten_release
 from aggregator.text import plural
 from node.api.schemas.errors import (
     Detail,
@@ -195,7 +196,7 @@ def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
             ),
             ("Seen", f"first {ago(row.first_seen)}, last {ago(row.last_seen)}"),
             *([("Trend", change_text(row))] if change_text(row) else []),
-            *([("First release", row.first_release)] if row.first_release else []),
+            *([("First release", shorten_release(row.first_release))] if row.first_release else []),
             *([("Affected", users(row.affected))] if row.affected else []),
             *([("Outage", row.outage)] if row.outage else []),
             *wrap_fields([("State", reason_text(row))]),

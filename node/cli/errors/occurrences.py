@@ -5,6 +5,7 @@ import sys
 from collections.abc import Sequence
 from itertools import chain
 
+from aggregator.counts.release_names import shorten_release
 from node.api.schemas.errors import Detail
 from node.api.schemas.occurrences import ROWS, OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
 from node.api.words.answers import NAME, safe
@@ -21,7 +22,6 @@ from node.cli.tables import fields, table, wrap, wrap_fields
 
 SHOWN = 20  # on a terminal without --limit
 WIDE = 120  # columns of a terminal that has room for a whole row
-RELEASE = 12  # characters, which are enough of a commit
 
 
 def occurrences(
@@ -58,7 +58,7 @@ def rows_table(rows: Sequence[OccurrenceRow]) -> str:
             row.name,
             row.at[:19].replace("T", " "),
             row.machine,
-            _cut_commit(row.release) or "-",
+            shorten_release(row.release) or "-",
             row_text(row),
         )
         for row in rows
@@ -90,7 +90,7 @@ def detail_parts(detail: Detail) -> list[str]:
             "Occurrence": f"{row.name}, which stands for {row.count:,}" if row.count > 1 else row.name,
             "Time": row.at,
             "Machine": row.machine,
-            "Release": row.release,
+            "Release": shorten_release(row.release),
             "Environment": row.environment,
             "Id": detail.records[0].get("id"),
             **{name.capitalize(): text for name, text in detail.personal.items()},
@@ -99,7 +99,3 @@ def detail_parts(detail: Detail) -> list[str]:
     elif found.rows:
         parts.append(rows_table(found.rows))
     return list(filter(None, parts))
-
-
-def _cut_commit(release: str) -> str:
-    return release[:RELEASE] if len(release) == 40 and release.isalnum() else release

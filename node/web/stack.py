@@ -3,10 +3,13 @@
 from itertools import accumulate, groupby
 from typing import Literal, NamedTuple
 
-from aggregator.records.languages import PYTHON
+from aggregator.records.hangs import is_hang
+from aggregator.records.languages import PYTHON, language_of
+from aggregator.records.public import is_from_sdk
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import describe_frame
 from aggregator.signature.frames import APP, place_of
+from aggregator.signature.s1 import is_ci_job
 
 LINKS = {"cause": "Caused by", "context": "While handling", "member": "Contains"}
 # What a page shows until the reader asks for the whole sample:
@@ -67,6 +70,21 @@ def source_lines(frame: Frame) -> list[tuple[int, str]]:
         return []
     margin = min(len(lines[at]) - len(lines[at].lstrip()) for at in filled)
     return [(frame.snippet_start + at, lines[at][margin:]) for at in range(filled[0], filled[-1] + 1)]
+
+
+def advise_on_source(record: ErrorRecord) -> str:
+    """How to get the surrounding lines and the variables. The text is empty if the stack trace has either."""
+    frames = [frame for each in record.exceptions for frame in each.frames]
+    if not frames or is_ci_job(record) or any(each.snippet or each.variables for each in frames):
+        return ""
+    if is_from_sdk(record) or language_of(record) != PYTHON:
+        return "To see the surrounding lines and the variables, use a Sentry SDK that is set up to send them."
+    missing = (
+        "the surrounding lines"
+        if is_hang(record)
+        else "the surrounding lines and the variables of exceptions"
+    )
+    return f"To see {missing}, call `aggregator.install(with_variables=True)`."
 
 
 def log_of(record: ErrorRecord, is_whole: bool) -> list[str]:

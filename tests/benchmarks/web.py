@@ -3,6 +3,7 @@
 `python -m tests.benchmarks.web [--errors N ...] [--rounds N]`. Times are medians in seconds. `cpu` is the mean of node
 and web process together, and depends less on other programs. `first` includes building the indexes. Rounds of ingest
 with and without page views take turns.
+`--against COMMIT` compares only the list, with a node and a page of that commit.
 """
 
 import argparse
@@ -13,6 +14,8 @@ import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -25,14 +28,16 @@ from node.store.count_tables import put_pages
 from node.store.store import Sample, put_samples
 from tests.benchmarks.commands import SETTINGS, pages
 from tests.benchmarks.ingest import pipelined
-from tests.benchmarks.loads import SMALL, stream
+from tests.benchmarks.loads import SMALL, as_sent, record, stream
 from tests.fleet.harness import NO_TICKS, DaemonProcess
+from tests.releases import ROOT, unpack_release
 from tests.unit.factories import ALICE, name
 from tests.web.month import NOTABLE, record_of
 from tests.web.stage import fill, web_process
 
 VIEWS = {
     "list": "/",
+    "latest releases": "/latest-releases",
     "search, a tenth matches": "/?text=gateway",
     "search, all match": "/?text=paid",
     "search, nothing matches": "/?text=order+977977",
@@ -41,6 +46,7 @@ VIEWS = {
     "filter": "/?since=7d&service=shop-3&sort=count",
     "detail": f"/errors/{name(0)}",
 }
+CRITICAL = 20  # errors, so that the section above the list is full
 RECORDS = 20_000  # of one connection
 SECONDS = 3  # of one round of ingest
 
@@ -101,25 +107,50 @@ def measure_ingest(node, client):
     return result
 
 
-def measure(errors, rounds):
+@contextmanager
+def serve(errors, source=ROOT):
+    """Yields a node that runs the code in `source`, a client of its page, and the ids of both processes."""
     with tempfile.TemporaryDirectory() as directory:
         node = DaemonProcess(Path(directory), f'{SETTINGS}[bundle]\ninterval = "{NO_TICKS}"\n')
+        node.environment["PYTHONPATH"] = str(source)
+        node.environment["PYTHONSAFEPATH"] = "1"  # The working directory has today's code.
         trio.run(fill, node.database.parent, [put_pages(pages(errors)), put_samples(samples(errors))])
         with node, web_process(node) as web, httpx.Client(timeout=300, trust_env=False) as client:
             client.base_url = web["address"].partition("/?")[0]
             client.get(web["address"])
-            pids = node.pid, web["pid"]
-            views = {label: measure_view(client, path, pids, rounds) for label, path in VIEWS.items()}
-            views["node, MiB"] = round(psutil.Process(node.pid).memory_info().rss / 2**20)
-            return views | measure_ingest(node, client)
+            crashes = (
+                as_sent(record(n, 4, 2) | {"severity": "critical"}, n + 1) for n in range(CRITICAL)
+            )
+            pipelined(node.socket, b"".join(crashes), CRITICAL, hello=True)
+            yield node, client, (node.pid, web["pid"])
+
+
+def compare_lists(errors, rounds, commit):
+    """The CPU seconds until the list is shown. The two versions take turns."""
+    with serve(errors, unpack_release(commit)) as old, serve(errors) as new:
+        turns = [
+            [measure_view(client, "/", pids, rounds)["cpu"] for _, client, pids in (old, new)]
+            for _ in range(3)
+        ]
+    before, now = map(statistics.median, zip(*turns, strict=True))
+    return {commit: before, "now": now, "ratio": round(now / before, 2)}
+
+
+def measure(errors, rounds):
+    with serve(errors) as (node, client, pids):
+        views = {label: measure_view(client, path, pids, rounds) for label, path in VIEWS.items()}
+        views["node, MiB"] = round(psutil.Process(node.pid).memory_info().rss / 2**20)
+        return views | measure_ingest(node, client)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--errors", type=int, nargs="+", default=[10_000, 100_000])
     parser.add_argument("--rounds", type=int, default=9)
+    parser.add_argument("--against", metavar="COMMIT")
     given = parser.parse_args()
-    print(json.dumps({errors: measure(errors, given.rounds) for errors in given.errors}, indent=2))
+    run = partial(compare_lists, commit=given.against) if given.against else measure
+    print(json.dumps({errors: run(errors, given.rounds) for errors in given.errors}, indent=2))
 
 
 if __name__ == "__main__":

@@ -94,6 +94,18 @@ def test_the_tab_of_releases_leads_to_the_error_that_a_release_brought(visit):
     expect(page.locator("figure", has_text="By month")).to_be_visible()
 
 
+def test_critical_errors_stand_above_the_list_and_lead_to_the_rest(visit, nodes):
+    crash = {"message": "killed", "severity": "critical", "service": "trainer9"}
+    nodes[0].report_now([crash | {"fingerprint": [name]} for name in "abcdef"])
+    page = visit(java_script_enabled=False)
+    page.goto("/?service=trainer9")
+    expect(page.locator("#critical li")).to_have_count(5)
+    page.get_by_role("link", name="Show all").click()
+    expect(page.locator("#critical")).to_have_count(0)
+    expect(page.locator("li.row")).to_have_count(6)
+    expect(page.locator(".tiles")).to_contain_text("first seen in the last 7 days")
+
+
 def test_latest_releases_replace_their_link_without_moving_the_list(visit):
     page, requests = visit(viewport={"width": 390, "height": 900}), []
     expect(page.locator("#latest a")).to_have_count(3)
@@ -360,6 +372,7 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
     axe, faults = (packages / "axe-core" / "axe.min.js").read_text(), []
     for path in (
         "/?service=checkout",
+        "/?service=trainer9",
         f"/errors/{name_of('payments.capture')}",
         "/?text=client:web",
         "/?text=91207",

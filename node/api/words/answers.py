@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, cast
 
-from aggregator.counts.release_names import shorten_release
 from aggregator.limits import HISTORY_DAYS
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
@@ -365,6 +364,13 @@ def percent(count: int, total: int) -> str:
     return "<1%" if 0 < share < 0.01 else f"{share:.0%}"
 
 
+def release_text(name: str) -> str:
+    # `status` and `errors` start faster without the package `counts`.
+    from aggregator.counts.release_names import shorten_release
+
+    return shorten_release(name)
+
+
 def machine_text(name: str, shares: Shares) -> str:
     return count_machines([name] * shares.namesakes.get(name, 1))[0]
 
@@ -382,9 +388,7 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
         ("Releases", shares.releases, shares.total),
         ("Environments", shares.environments, shares.total),
     ):
-        shown = [
-            (shorten_release(name) if label == "Releases" else name, n) for name, n in counts.items()
-        ]
+        shown = [(release_text(name) if label == "Releases" else name, n) for name, n in counts.items()]
         names = [f"{name}: {n:,} ({percent(n, total)})" if n else name for name, n in shown]
         further = len(names[SHARES:]) + (shares.further_machines if label == "Machines" else 0)
         more = f" and {further:,} more" if further else ""
@@ -397,7 +401,7 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
 def event_text(event: Event) -> str:
     """An entry of an error's history, with seven digits of a commit."""
     before, words, release = event.text.partition(" in release ")
-    return before + words + shorten_release(release)
+    return before + words + release_text(release)
 
 
 def author_text(decision: DecisionRow) -> str:

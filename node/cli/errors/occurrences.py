@@ -5,10 +5,9 @@ import sys
 from collections.abc import Sequence
 from itertools import chain
 
-from aggregator.counts.release_names import shorten_release
 from node.api.schemas.errors import Detail
 from node.api.schemas.occurrences import ROWS, OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
-from node.api.words.answers import NAME, safe
+from node.api.words.answers import NAME, release_text, safe
 from node.api.words.occurrences import (
     NONE_KEPT,
     as_search,
@@ -58,7 +57,7 @@ def rows_table(rows: Sequence[OccurrenceRow]) -> str:
             row.name,
             row.at[:19].replace("T", " "),
             row.machine,
-            shorten_release(row.release) or "-",
+            release_text(row.release) or "-",
             row_text(row),
         )
         for row in rows
@@ -90,7 +89,7 @@ def detail_parts(detail: Detail) -> list[str]:
             "Occurrence": f"{row.name}, which stands for {row.count:,}" if row.count > 1 else row.name,
             "Time": row.at,
             "Machine": row.machine,
-            "Release": shorten_release(row.release),
+            "Release": release_text(row.release),
             "Environment": row.environment,
             "Id": detail.records[0].get("id"),
             **{name.capitalize(): text for name, text in detail.personal.items()},

@@ -24,6 +24,8 @@ from node.api.words import lifetime as lifetime_words
 from node.api.words import occurrences as occurrence_words
 from node.api.words import patterns as pattern_words
 from node.api.words import releases as release_words
+from node.api.words.answers import event_text
+from node.api.words.occurrences import select_common_tags, select_differing_versions
 from node.web.colours import colour_line
 from node.web.stack import source_lines
 from node.web.times import date_text, sample_time, split_times, starts_of
@@ -142,6 +144,9 @@ cast("Any", _templates).filters.update(
     source_lines=source_lines,
     colour_line=colour_line,
     restore=restore,
+    event_text=event_text,
+    common_tags=select_common_tags,
+    differing_versions=select_differing_versions,
     shorten_release=shorten_release,
     split_title=split_title,
     from_json=json.loads,

@@ -89,3 +89,11 @@ def chromium():
             yield browser
         finally:
             browser.close()
+
+
+def expect(subject):
+    """Call Playwright's `expect`. It is imported late, because `make test` does not install Playwright."""
+    from playwright import sync_api
+
+    sync_api.expect.set_options(timeout=120_000)  # milliseconds
+    return sync_api.expect(subject)

@@ -6,7 +6,6 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import expect
 
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
@@ -14,10 +13,9 @@ from tests.fleet import javascript
 from tests.fleet.fleet import PATIENCE
 from tests.fleet.shop import eventually
 from tests.web.month import NOTABLE, name_of, occurrence_of, outage
-from tests.web.stage import chromium, shop_fleet, web_process
+from tests.web.stage import chromium, expect, shop_fleet, web_process
 
 pytestmark = pytest.mark.long
-expect.set_options(timeout=1000 * PATIENCE)
 
 
 @pytest.fixture(scope="module")

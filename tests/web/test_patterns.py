@@ -5,7 +5,6 @@ import json
 import re
 
 import pytest
-from playwright.sync_api import expect
 
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.patterns import PatternRequest
@@ -14,7 +13,7 @@ from node.cli.errors.mcp import Tools
 from tests import forked
 from tests.fleet.fleet import PATIENCE, FleetNode, Patient
 from tests.fleet.harness import DaemonProcess
-from tests.web.stage import chromium, command, web_process
+from tests.web.stage import chromium, command, expect, web_process
 
 NAMES = ["".join(each) for each in itertools.product("gklmnprstv", "aiou", "klmnprtv", "aiou")]
 
@@ -141,7 +140,6 @@ def test_answers_stay_short_with_a_thousand_members(node):
 @pytest.mark.long
 def test_page_adds_and_splits_a_pattern_without_javascript(node):
     node.report("carts", "{} lost a <b>cart", NAMES[:3])
-    expect.set_options(timeout=1000 * PATIENCE)
     with web_process(node) as printed, chromium() as browser:
         page = browser.new_page(java_script_enabled=False)
         page.set_default_timeout(1000 * PATIENCE)

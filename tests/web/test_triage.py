@@ -7,7 +7,6 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
-from playwright.sync_api import expect
 
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
@@ -21,10 +20,9 @@ from tests.fleet.shop import eventually
 from tests.integration.standin import started
 from tests.sender import error
 from tests.web.month import WINDOW
-from tests.web.stage import chromium, web_process
+from tests.web.stage import chromium, expect, web_process
 
 pytestmark = pytest.mark.long
-expect.set_options(timeout=1000 * PATIENCE)
 ZONE = "Asia/Kolkata"  # 5:30 ahead of UTC, all year
 
 

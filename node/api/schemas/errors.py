@@ -43,9 +43,8 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
     sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
     # A row can have thousands of machines. With `count` it names one only if there is no other.
     list_machines: Literal["all", "count", "none"] = "all"
-    new_since: str = (
-        ""  # An error is new if it began in this period, such as 7d. The default is 24 hours.
-    )
+    # An error is new if it began in this period, such as 7d. The default is 24 hours.
+    new_since: str = ""
 
     def __post_init__(self) -> None:
         # Rows have the old words, and an older node understands no others.

@@ -37,6 +37,7 @@ class FakeStack:
     def __init__(self, *, comes_back: bool = False) -> None:
         self.swarm = self.pubsub = self.batching = self
         self.my_id = ALICE
+        self.stream_opened_at = 0.0
         self.cuts: list[float] = []
         self._comes_back = comes_back
         self._connections: list[FakeConnection] = []

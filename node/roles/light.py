@@ -15,7 +15,7 @@ from aggregator.state.runs import LOOK_SECONDS, ListPrograms
 from node.api.light_state import LightState
 from node.api.on_demand import Serve
 from node.api.services import LightServices
-from node.clock import Clock, LoopDelay
+from node.clock import Clock, LoopDelay, wait_beat
 from node.cluster.light.sender import LightSender
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.cluster.unattended import Joiner
@@ -139,7 +139,7 @@ async def _build(
 async def _report_programs(list_programs: ListPrograms, sender: LightSender) -> None:
     while True:
         sender.on_programs(await list_programs())
-        await trio.sleep(LOOK_SECONDS)
+        await wait_beat(LOOK_SECONDS)
 
 
 def _load_control_server(services: LightServices, paths: Places) -> Serve:

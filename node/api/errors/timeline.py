@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.catalog import chunks
 from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR, UNNAMED, Bins, Part, most_frequent
 from aggregator.issues.first_seen import FirstSeen
@@ -57,14 +58,35 @@ def name_machines(ids: Iterable[int], known: Knowledge) -> Slowly[dict[int, tupl
 
 
 def find_newest_release(parts: Iterable[Part]) -> str:
-    """The one that began to fail last; empty unless there are several. Within a window, the higher version wins."""
-    began: dict[str, float] = {}
+    """The release that began to fail last. It is empty unless there are several.
+
+    Within a window, the higher version wins. The digits of a commit have no order, so the later commit wins.
+    """
+    parts, began = list(parts), dict[str, float]()
     for part in parts:
         for release in part.counted.releases.keys() - {"", OTHER}:
             began[release] = min(part.at, began.get(release, part.at))
     if len(began) < 2:
         return ""
-    return max(began, key=lambda each: (began[each], [*map(int, re.findall(r"[0-9]+", each))]))
+    times = _find_beginnings(parts)
+
+    def rank(name: str) -> tuple[float, list[int], float]:
+        release = read_release(name)
+        numbers = re.findall(r"[0-9]+", release.version.lower().replace(release.commit, ""))
+        return began[name], list(map(int, numbers)), times[name]
+
+    return max((name for name in reversed(times) if name in began), key=rank)
+
+
+def _find_beginnings(parts: Iterable[Part]) -> dict[str, float]:
+    """The time by which each release had failed, in the order in which the releases were counted."""
+    began = dict[str, float]()
+    for counted in sorted((part.counted for part in parts), key=lambda each: each.first):
+        for index, release in enumerate(counted.releases):
+            # Only its first release has a known beginning. The others had failed by its end.
+            at = counted.last if index else counted.first
+            began[release] = min(at, began.get(release, at))
+    return began
 
 
 def _choose_machines(counts: Counter[int], known: Knowledge) -> Slowly[list[int]]:
@@ -124,12 +146,7 @@ def events_of(
     if not parts:
         return []
     counts = sorted((part.counted for part in parts), key=lambda each: each.first)
-    began = dict[str, float]()
-    for counted in counts:
-        for index, release in enumerate(counted.releases):
-            # Only its first release has a known beginning. The others had failed by its end.
-            at = counted.last if index else counted.first
-            began[release] = min(at, began.get(release, at))
+    began = _find_beginnings(parts)
     first_time, first_release = first or (counts[0].first, next(iter(counts[0].releases), ""))
     events = [(first_time, f"First seen in release {first_release}" if first_release else "First seen")]
     later = [name for name in began if name not in (first_release, OTHER)]

@@ -58,7 +58,7 @@ def table(
         if 2 * len(last) > room:  # a Chinese character or an emoji takes two columns
             ends = list(accumulate(1 + (unicodedata.east_asian_width(each) in "WF") for each in last))
             if ends[-1] > room:
-                last = last[: bisect(ends, room - 1)] + "…"
+                last = last[: bisect(ends, room - 1)].rstrip("…") + "…"
         shown.append(join_cells([*first, paint(last, SEVERITIES.get(severity, ""))], widths))
     return "\n".join(shown)
 

@@ -77,6 +77,8 @@ def advise_on_source(record: ErrorRecord) -> str:
     frames = [frame for each in record.exceptions for frame in each.frames]
     if not frames or is_ci_job(record) or any(each.snippet or each.variables for each in frames):
         return ""
+    if record.type_name == "FatalError":  # A crashed interpreter can print only the names of its frames.
+        return ""
     if is_from_sdk(record) or language_of(record) != PYTHON:
         return "To see the surrounding lines and the variables, use a Sentry SDK that is set up to send them."
     missing = (
@@ -84,7 +86,7 @@ def advise_on_source(record: ErrorRecord) -> str:
         if is_hang(record)
         else "the surrounding lines and the variables of exceptions"
     )
-    return f"To see {missing}, call `aggregator.install(with_variables=True)`."
+    return f"To see {missing}, call `aggregator.install(with_variables=True)`, and then open a new occurrence."
 
 
 def log_of(record: ErrorRecord, is_whole: bool) -> list[str]:

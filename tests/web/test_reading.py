@@ -17,6 +17,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from node.api.client import Refused
 from node.api.critical import find_critical
 from node.api.errors.search import BadFilterError
+from node.api.errors.timeline import find_newest_release
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.faults import FaultRow
 from node.api.schemas.occurrences import OccurrenceList
@@ -158,6 +159,29 @@ def test_show_folds_library_frames_if_the_program_has_a_frame(extension):
     assert "library" not in "".join(
         trace_lines(failure(False, False, extension=extension), all_frames=False)
     )
+
+
+def test_show_keeps_the_innermost_frames_if_all_belong_to_libraries():
+    folded = "".join(trace_lines(failure(*[False] * 9), all_frames=False))
+    assert re.findall(r"\d library|step\d", folded) == ["6 library", "step6", "step7", "step8"]
+
+
+@pytest.mark.parametrize(
+    ("releases", "newest"),
+    [
+        (["da9be04", "c5e1a77", "b2d2db1"], "b2d2db1"),
+        (["2.5+da9be04", "2.5+b2d2db1"], "2.5+b2d2db1"),
+        (["2.10", "2.9"], "2.10"),
+    ],
+)
+def test_newest_release_of_a_window_is_the_last_commit_or_the_highest_version(releases, newest):
+    counted = SimpleNamespace(releases=dict.fromkeys(releases, 1), first=10, last=20)
+    assert find_newest_release([SimpleNamespace(at=0, counted=counted)]) == newest
+
+
+def test_segfault_gets_no_advice_on_variables():
+    crash = replace(failure(True).exceptions[0], type="FatalError")
+    assert advise_on_source(ErrorRecord(message="Segmentation fault", exceptions=[crash])) == ""
 
 
 def test_advice_on_source_lines_appears_only_where_they_are_missing():

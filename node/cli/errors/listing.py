@@ -88,8 +88,10 @@ def _critical_lines(omitted: CriticalErrors) -> list[str]:
     if not omitted.rows:
         return []
     heading = paint("Unresolved critical errors of the last 7 days that are not listed above:", BOLD)
-    more = ["To list all of them, use --severity critical --since 7d"] if omitted.has_more else []
-    return ["", heading, errors_table(omitted.rows), *more]
+    lines = ["", heading, errors_table(omitted.rows)]
+    if omitted.has_more:
+        lines.append("To list all of them, use --severity critical --since 7d --state active")
+    return lines
 
 
 def search_text(words: Sequence[str]) -> str:

@@ -7,6 +7,8 @@ from aggregator.records.trace_forms import FoldedFrame
 from aggregator.records.traceback_text import trace
 from aggregator.signature.frames import APP, place_of
 
+_INNERMOST = 3
+
 
 def trace_lines(record: ErrorRecord, *, all_frames: bool) -> list[str]:
     text = trace(record)
@@ -17,10 +19,10 @@ def trace_lines(record: ErrorRecord, *, all_frames: bool) -> list[str]:
 
 
 def _fold(exception: ExceptionInfo) -> ExceptionInfo:
-    """As on the web page, an exception without a frame of the program stays whole."""
+    """An exception without a frame of the program keeps its innermost frames."""
     frames = [
         each if place_of(each).rank == APP else FoldedFrame(**asdict(each)) for each in exception.frames
     ]
     if all(isinstance(each, FoldedFrame) for each in frames):
-        return exception
+        frames[-_INNERMOST:] = exception.frames[-_INNERMOST:]
     return replace(exception, frames=frames)

@@ -122,7 +122,7 @@ def test_latest_releases_replace_their_link_without_moving_the_list(visit):
 def test_common_values_follow_the_stack_trace_on_a_phone(visit):
     page = visit(viewport={"width": 390, "height": 900})
     page.goto(f"/errors/{name_of('payments.capture')}")
-    places = [page.locator(each).bounding_box()["y"] for each in ("#sample", ".side", "#occurrences")]
+    places = [page.locator(each).bounding_box()["y"] for each in ("#sample", ".side", "#log")]
     assert places == sorted(places)
 
 

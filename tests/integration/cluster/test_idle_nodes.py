@@ -64,6 +64,14 @@ async def test_idle_neighbours_compare_rarely_but_never_trigger_the_alert(tmp_pa
     assert lag <= 30 < int(re.search(r"lag_seconds > (\d+)", ALERTS.read_text())[1])
 
 
+async def test_node_does_not_lag_behind_its_last_neighbour_after_that_has_left(tmp_path, autojump_clock):
+    async with idle_pair(tmp_path) as (alice, bob):
+        assert list(bob.sync.compared) == ["alice"]
+        alice.neighbours = bob.neighbours = []
+        await trio.sleep(5)
+        assert not bob.sync.compared
+
+
 @pytest.mark.parametrize("pause", [0.1, 9.1, 18.1])
 async def test_change_that_gossip_lost_arrives_within_the_usual_pause(tmp_path, pause, autojump_clock):
     async with idle_pair(tmp_path) as (alice, bob):

@@ -129,7 +129,10 @@ def issues_of_error_muted_during_sleep() -> int:
     stage = make(plan)
     stage.nodes["bob"].configure(issues=False)
     stage.wires.weather = Weather(fastest=0.4, slowest=0.4)
+    asleep = []
+    stage.world.after(1000.0, lambda: asleep.append(stage.nodes["alice"].process.asleep))
     perform(stage, plan)
+    assert asleep == [True], "alice has not asked in time, so it has not fallen asleep"
     return len(stage.github.issues)
 
 
@@ -137,6 +140,7 @@ def issues_of_error_muted_during_sleep() -> int:
 def test_suspended_node_syncs_again_before_it_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node, "VirtualNetwork", Dozing)
     monkeypatch.setattr(sync_rules, "QUIET", 0.0)  # so alice asks, whoever has the turn
+    monkeypatch.setattr(sync_rules, "IDLE_SLOWEST", 1.0)
     assert issues_of_error_muted_during_sleep() == 0
     monkeypatch.setattr(FirstSync, "SLEPT", 1e9)
     assert issues_of_error_muted_during_sleep() == 1

@@ -468,9 +468,9 @@ async def test_peer_with_recent_messages_is_not_pinged(tmp_path: Path) -> None:
         ping: Callable[..., Awaitable[Any]] = vars(monitor)["ping_connection"]
         assert (await ping(connection, ping_timeout=60.0)).skipped
         session = vars(cast("Any", connection.muxed_conn).secured_conn)
-        session["heard_at"] = trio.current_time() - 35.0
+        session["heard_at"] = trio.current_time() - 95.0
         assert (await ping(connection, ping_timeout=60.0)).skipped
-        session["heard_at"] = trio.current_time() - 46.0
+        session["heard_at"] = trio.current_time() - 106.0
         pinged = await ping(connection, ping_timeout=60.0)
         assert pinged.success
         assert not pinged.skipped

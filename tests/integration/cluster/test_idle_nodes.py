@@ -95,6 +95,7 @@ async def test_first_sync_ends_soon_after_a_silent_neighbour_has_left(tmp_path, 
         fleet.elapsed = trio.current_time
         (await fleet.start("carol")).sync.handle = AsyncMock(side_effect=OSError("no answer"))
         bob.neighbours = ["alice", "carol"]
+        bob.replica.on_hello("alice", "1", 2)
         nursery.start_soon(bob.sync.run)
         await trio.sleep(12)
         assert not bob.is_settled()

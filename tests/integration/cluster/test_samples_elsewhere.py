@@ -70,9 +70,8 @@ class HalfDeafNetwork:
 
 
 async def test_slow_neighbour_does_not_delay_others(
-    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+    autojump_clock: trio.testing.MockClock,
 ) -> None:
-    monkeypatch.setattr("aggregator.cluster.sync.IDLE_SLOWEST", 1)  # Compare as often as a busy fleet.
     network: Any = HalfDeafNetwork()
     nothing: Any = None
     alice = replica("alice")

@@ -81,11 +81,7 @@ def advise_on_source(record: ErrorRecord) -> str:
         return ""
     if is_from_sdk(record) or language_of(record) != PYTHON:
         return "To see the surrounding lines and the variables, use a Sentry SDK that is set up to send them."
-    missing = (
-        "the surrounding lines"
-        if is_hang(record)
-        else "the surrounding lines and the variables of exceptions"
-    )
+    missing = "the surrounding lines" if is_hang(record) else "the surrounding lines and the variables"
     return f"To see {missing}, call `aggregator.install(with_variables=True)`, and then open a new occurrence."
 
 

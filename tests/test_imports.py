@@ -94,7 +94,17 @@ CLIENT_USES = {
     "node.cli",
 }
 
-FOR_ALL = {"clock", "config", "context", "http_server", "identity", "patterns", "store", "upgrade"}
+FOR_ALL = {
+    "clock",
+    "config",
+    "context",
+    "http_server",
+    "identity",
+    "patterns",
+    "rest",
+    "store",
+    "upgrade",
+}
 SERVICES = {"api", "cluster", "github", "ingest", "notify", "sandbox", "tasks"}
 # These may use all services.
 ON_TOP = {

@@ -46,6 +46,8 @@ async def wait_or_rest(period: float, resting_period: float = RESTING_PERIOD) ->
 
 
 def _get_loops() -> _Loops:
-    if _loops.get(None) is None:
+    try:
+        return _loops.get()
+    except LookupError:
         _loops.set(_Loops())
-    return _loops.get()
+        return _loops.get()

@@ -17,6 +17,12 @@ HOUR = 3_600
 PROGRAMS = ("train", "monitor", "nvidia-smi", "stamp", "tail")
 
 
+def list_started(shell):
+    """The kernel shows the name of a new program before its command line, so this reads the command line."""
+    lines = (processes._read(f"/proc/{pid}/cmdline") for pid in processes.list_processes(shell))
+    return {os.path.basename(line.partition("\0")[0]) for line in lines}
+
+
 @pytest.fixture
 def is_writing(tmp_path, monkeypatch):
     def is_writing(shell, script, age=HOUR):
@@ -44,11 +50,7 @@ def is_writing(tmp_path, monkeypatch):
             start_new_session=True,
         ) as process:
             try:
-                wait_for(
-                    lambda: (
-                        names <= {*map(processes.read_program, processes.list_processes(process.pid))}
-                    )
-                )
+                wait_for(lambda: names <= list_started(process.pid))
                 return processes.has_written_to_file(process.pid, HOUR)
             finally:
                 os.killpg(process.pid, signal.SIGKILL)

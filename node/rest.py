@@ -1,8 +1,8 @@
 """Lets the periodic loops of an idle node rest, and wakes them when their work arrives.
 
 A loop may rest only if every event that gives it urgent work calls `wake_loops`. These events are a write to the
-database, a change of links, settings or network keys, and a neighbour whose data differs. A loop that watches for
-silence, such as that of a dead filer or a missed job, must use `wait_beat` instead.
+database, a change of links, settings or network keys, and a neighbour whose data differs. A loop that detects a
+dead filer or a missed job gets no such event, so it must use `wait_beat` instead.
 """
 
 import trio

@@ -1,4 +1,4 @@
-"""What the page, the command line and chats put first, and what they shorten."""
+"""The page, the command line and chats show urgent facts first, and shorten commits and stack traces."""
 
 import re
 from functools import partial

@@ -278,8 +278,8 @@ def warn_of_unit(setting: Setting, value: object) -> Iterator[str]:
 
 
 def warn_of_command(setting: Setting, value: object) -> Iterator[str]:
-    """A warning if a valid command was typed as one word."""
-    if setting.key in ("pulls.check", "pulls.engine"):
+    """A warning if a valid command was typed as one word. The value of a removed setting is None."""
+    if value is not None and setting.key in ("pulls.check", "pulls.engine"):
         words = convert(setting, value)
         if len(words) == 1 and " " in words[0] and not words[0].startswith("/"):
             yield f'{setting.key} names one program with spaces. Write its words as a list, such as ["make", "test"]'

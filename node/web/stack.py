@@ -16,6 +16,8 @@ LINKS = {"cause": "Caused by", "context": "While handling", "member": "Contains"
 FRAMES = 50  # of all exceptions together
 LOG_CHARS = 12_000
 
+_NAMED_LIBRARIES = 4
+
 Kind = Literal["own", "library", "omitted"]
 
 
@@ -60,6 +62,14 @@ def split_frame(frame: Frame, language: str) -> tuple[str, str, str]:
         if found:
             return before, frame.function, end + after
     return text, "", ""
+
+
+def name_libraries(frames: list[Frame], language: str) -> str:
+    """The label of folded frames, such as `fastapi, starlette, uvicorn`."""
+    if language != PYTHON:  # The first part of a module's name may be as general as `org`.
+        return frames[0].module
+    packages = list(dict.fromkeys(each.module.partition(".")[0] for each in frames if each.module))
+    return ", ".join(packages[:_NAMED_LIBRARIES]) + (", …" if len(packages) > _NAMED_LIBRARIES else "")
 
 
 def source_lines(frame: Frame) -> list[tuple[int, str]]:

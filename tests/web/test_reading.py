@@ -28,7 +28,7 @@ from node.cli.errors.listing import errors
 from node.cli.errors.stack import trace_lines
 from node.web import pages
 from node.web.render import render
-from node.web.stack import advise_on_source
+from node.web.stack import advise_on_source, name_libraries
 from tests.integration.search_world import World
 from tests.unit.factories import name
 
@@ -122,7 +122,7 @@ def test_tags_come_before_the_route_and_the_versions_that_differ():
 @pytest.mark.long
 async def test_error_has_short_commits_whole_links_and_versions_last(world):
     world.occur(1, 4, releases={COMMIT: 4})
-    record = msgspec.to_builtins(replace(failure(True), release=COMMIT))
+    record = msgspec.to_builtins(replace(failure(True), release=COMMIT, context={"arguments": []}))
     detail = replace(
         await world.queries.show(name(1)), records=[record], occurrences=OccurrenceList(common=COMMON)
     )
@@ -134,6 +134,7 @@ async def test_error_has_short_commits_whole_links_and_versions_last(world):
         assert set(re.findall(r"9fce\w+", text)) == {COMMIT[:7]}
     assert f"release={COMMIT}" in page
     assert "with_variables=True" in page
+    assert "<dt>arguments</dt>" not in page
     headings = re.findall(r"<h[23]>(tenant|route|Machines|Releases|packages\.\w+)", page)
     assert headings == ["tenant", "route", "Machines", "Releases", "packages.torch"]
 
@@ -159,6 +160,22 @@ def test_show_folds_library_frames_if_the_program_has_a_frame(extension):
     assert "library" not in "".join(
         trace_lines(failure(False, False, extension=extension), all_frames=False)
     )
+
+
+@pytest.mark.parametrize(
+    ("language", "modules", "label"),
+    [
+        ("python", ["fastapi._api", "", "starlette.routing", "fastapi.routing"], "fastapi, starlette"),
+        (
+            "python",
+            ["ssl", "socket", "http.client", "urllib3", "httpx"],
+            "ssl, socket, http, urllib3, …",
+        ),
+        ("java", ["org.postgresql.Driver", "java.sql.DriverManager"], "org.postgresql.Driver"),
+    ],
+)
+def test_page_names_the_libraries_of_folded_frames(language, modules, label):
+    assert name_libraries([Frame(module=each) for each in modules], language) == label
 
 
 def test_show_keeps_the_innermost_frames_if_all_belong_to_libraries():

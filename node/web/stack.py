@@ -12,7 +12,7 @@ from aggregator.signature.frames import APP, place_of
 from aggregator.signature.s1 import is_ci_job
 
 LINKS = {"cause": "Caused by", "context": "While handling", "member": "Contains"}
-# What a page shows until the reader asks for the whole sample:
+# These limits apply until the reader asks for the whole sample.
 FRAMES = 50  # of all exceptions together
 LOG_CHARS = 12_000
 

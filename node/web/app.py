@@ -66,6 +66,7 @@ class Site:
     def __init__(self, node: Client, access: Access) -> None:
         self._node, self._access = node, access
         self._threads = trio.CapacityLimiter(THREADS)
+        self._background_thread = trio.CapacityLimiter(1)
 
     def guard(self, endpoint: Endpoint) -> Endpoint:
         async def guarded(request: Request) -> Response:
@@ -94,7 +95,9 @@ class Site:
                 )
             if not self._role(request):
                 return render(View("locked", {"is_wrong": bool(given)}, 403), request)
-            return await self._answer(request, lambda node: page(node, request))
+            if page is pages.latest_releases:
+                return await self._answer_in_background(request, page)
+            return await self._answer(request, lambda node: page(node, request), self._threads)
 
         return endpoint
 
@@ -109,7 +112,7 @@ class Site:
             return render(
                 problem(403, "This form is not valid", "Reload the page and try again."), request
             )
-        return await self._answer(request, lambda node: actions.decide(node, form))
+        return await self._answer(request, lambda node: actions.decide(node, form), self._threads)
 
     def _role(self, request: Request) -> str | None:
         return self._access.role_of(request.cookies.get(self._access.cookie, ""))
@@ -121,7 +124,24 @@ class Site:
         response.set_cookie(self._access.cookie, secret, COOKIE_SECONDS, secure=is_secure, httponly=True)
         return response
 
-    async def _answer(self, request: Request, make: Callable[[Client], View | Response]) -> Response:
+    async def _answer_in_background(self, request: Request, page: Page) -> Response:
+        """Answer a slow request that browsers send with every view of the list.
+
+        These requests take turns on their own thread, so that a few quick clicks cannot block the other pages.
+        A request leaves the queue when its visitor leaves the page.
+        """
+        response = Response(status_code=204)  # It remains only if nobody is left to read it.
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_cancel_on_disconnect, request, nursery.cancel_scope)
+            response = await self._answer(
+                request, lambda node: page(node, request), self._background_thread
+            )
+            nursery.cancel_scope.cancel()
+        return response
+
+    async def _answer(
+        self, request: Request, make: Callable[[Client], View | Response], threads: trio.CapacityLimiter
+    ) -> Response:
         def answer() -> Response:
             node = Client(self._node.socket, USER)  # its note is about this request alone
             try:
@@ -138,7 +158,13 @@ class Site:
             token = self._access.secret("form") if role == "write" else ""
             return render(made, request, role, token, node.note) if isinstance(made, View) else made
 
-        return await trio.to_thread.run_sync(answer, limiter=self._threads, abandon_on_cancel=True)
+        return await trio.to_thread.run_sync(answer, limiter=threads, abandon_on_cancel=True)
+
+
+async def _cancel_on_disconnect(request: Request, scope: trio.CancelScope) -> None:
+    while (await request.receive())["type"] != "http.disconnect":
+        pass
+    scope.cancel()
 
 
 async def _static(request: Request) -> Response:

@@ -109,6 +109,7 @@ def test_latest_releases_replace_their_link_without_moving_the_list(visit):
     expect(page.locator("#latest a")).to_have_count(3)
     place = page.locator(".list").bounding_box()["y"]
     page.route("**/latest-releases", lambda route: requests.append(route))
+    page.clock.set_fixed_time(1_000)
     page.goto("/")
     expect(page.locator("#latest a")).to_have_attribute("href", "/releases")
     assert page.locator(".list").bounding_box()["y"] == place
@@ -117,6 +118,29 @@ def test_latest_releases_replace_their_link_without_moving_the_list(visit):
         requests.pop().fulfill(body=text)
         expect(page.locator("#latest")).to_have_text(text)
         page.evaluate("void refreshLive()")
+
+
+@pytest.mark.parametrize(("duration", "pause"), [(6, 60), (600, 300)])
+def test_slow_releases_are_requested_less_often_while_the_list_stays_live(visit, duration, pause):
+    page, requests = visit(), []
+    expect(page.locator("#latest a")).to_have_count(3)
+    page.route("**/latest-releases", lambda route: requests.append(route))
+    page.clock.set_fixed_time(1_000)
+    page.goto("/")
+
+    def count_requests_at(second):
+        page.clock.set_fixed_time(1_000 + second)
+        page.evaluate("refreshLive().then(() => load('/health')).then(() => null)")
+        return len(requests)
+
+    eventually(lambda: page.title() and requests, "the page asks for the releases")
+    assert count_requests_at(duration) == 1
+    requests[0].fulfill(body="slow answer")
+    expect(page.locator("#latest")).to_have_text("slow answer")
+    assert count_requests_at(duration + pause - 1) == 1
+    eventually(lambda: count_requests_at(duration + pause) == 2, "the page asks again")
+    requests[1].fulfill(body="next answer")
+    expect(page.locator("#latest")).to_have_text("next answer")
 
 
 def test_common_values_follow_the_stack_trace_on_a_phone(visit):

@@ -68,9 +68,18 @@ async function refreshHealth() {
 }
 if (one("#health")) refreshHealth();
 
+// Judging the releases can take the node many seconds, so the tile pauses ten times as long as its last answer took.
+const RELEASES_PAUSE_FACTOR = 10;
+const LONGEST_RELEASES_PAUSE = 300_000;
+let releasesDue = 0;
+
 async function refreshReleases() {
   const tile = one("#latest");
-  const page = tile && (await load(tile.dataset.source));
+  const began = Date.now();
+  if (!tile || began < releasesDue) return;
+  releasesDue = Infinity;
+  const page = await load(tile.dataset.source);
+  releasesDue = Date.now() + Math.min(RELEASES_PAUSE_FACTOR * (Date.now() - began), LONGEST_RELEASES_PAUSE);
   if (!page) return;
   const hadFocus = tile.contains(document.activeElement);
   tile.replaceChildren(...page.body.childNodes);
@@ -87,7 +96,7 @@ async function refreshLive() {
     one("#live").replaceWith(fresh);
     document.title = page.title;
     enhance();
-    await refreshReleases();
+    refreshReleases();
   }
   scheduleLive();
 }

@@ -3,7 +3,8 @@
 `python -m tests.benchmarks.web [--errors N ...] [--rounds N]`. Times are medians in seconds. `cpu` is the mean of node
 and web process together, and depends less on other programs. `first` includes building the indexes. Rounds of ingest
 with and without page views take turns.
-`--against COMMIT` compares only the list, with a node and a page of that commit.
+`--against COMMIT` compares only the list, with a node and a page of that commit. With `--browse`, it compares a visit
+in Chromium instead: eight views of the list, a second apart, after which the tab stays open for two minutes.
 """
 
 import argparse
@@ -33,7 +34,7 @@ from tests.fleet.harness import NO_TICKS, DaemonProcess
 from tests.releases import ROOT, unpack_release
 from tests.unit.factories import ALICE, name
 from tests.web.month import NOTABLE, record_of
-from tests.web.stage import fill, web_process
+from tests.web.stage import chromium, fill, web_process
 
 VIEWS = {
     "list": "/",
@@ -136,6 +137,37 @@ def compare_lists(errors, rounds, commit):
     return {commit: before, "now": now, "ratio": round(now / before, 2)}
 
 
+def browse(errors, source):
+    with serve(errors, source) as (_, client, pids), chromium() as browser:
+        client.get("/").raise_for_status()
+        while psutil.Process(pids[0]).cpu_percent(2) > 10:  # The node is still building its indexes.
+            pass
+        address, views = str(client.base_url), []
+        page = browser.new_page(base_url=address)
+        page.set_default_timeout(300_000)
+        page.context.add_cookies(
+            [{"name": key, "value": value, "url": address} for key, value in client.cookies.items()]
+        )
+        for number in range(1, 9):
+            page.wait_for_timeout(1_000)
+            began = time.monotonic()
+            assert page.goto(f"/?page={number}").ok
+            views.append(time.monotonic() - began)
+        page.wait_for_selector("#latest .dot")
+        tile, cpu = time.monotonic() - began, cpu_seconds(*pids)
+        page.wait_for_timeout(120_000)
+        return {
+            "slowest view": round(max(views), 2),
+            "last tile": round(tile, 2),
+            "cpu of the open tab": round(cpu_seconds(*pids) - cpu, 2),
+        }
+
+
+def compare_visits(errors, _rounds, commit):
+    before, now = browse(errors, unpack_release(commit)), browse(errors, ROOT)
+    return {commit: before, "now": now, "ratio": {key: round(now[key] / before[key], 2) for key in now}}
+
+
 def measure(errors, rounds):
     with serve(errors) as (node, client, pids):
         views = {label: measure_view(client, path, pids, rounds) for label, path in VIEWS.items()}
@@ -148,8 +180,12 @@ def main():
     parser.add_argument("--errors", type=int, nargs="+", default=[10_000, 100_000])
     parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--against", metavar="COMMIT")
+    parser.add_argument("--browse", action="store_true")
     given = parser.parse_args()
-    run = partial(compare_lists, commit=given.against) if given.against else measure
+    if given.browse and not given.against:
+        parser.error("--browse needs --against COMMIT")
+    compare = compare_visits if given.browse else compare_lists
+    run = partial(compare, commit=given.against) if given.against else measure
     print(json.dumps({errors: run(errors, given.rounds) for errors in given.errors}, indent=2))
 
 

@@ -90,7 +90,7 @@ def test_restarted_machine_misses_a_killed_token_holder_but_not_a_disabled_one(p
 
     a.start()
     wait_for(lambda: not b.warnings())
-    wait_for(lambda: a.control.status().settled)
+    wait_for(lambda: a.control.status().settled and b.control.status().settled)
     a.run("config", "set", "filing.issues", "false")
     a.stop()
     wait_for(lambda: stored_filers(b) == [None])

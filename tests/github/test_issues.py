@@ -86,6 +86,28 @@ def test_iss_09_the_list_holds_pull_requests_with_their_mark(hub: Hub):
     assert "pull_request" not in listed[issue]
 
 
+@pytest.mark.long
+def test_iss_28_pull_requests_are_hidden_from_a_token_without_their_permission(hub: Hub):
+    pull, issue = hub.pull("iss-28")["number"], hub.issue()["number"]
+    asked = {"login": "fleet-bot", "kind": "fine-grained", "permissions": {"issues": "write"}}
+    token = hub.steer("/tokens", asked)["token"]
+    listed = numbers(hub.get("issues", token=token).json())
+    assert (issue in listed, pull in listed) == (True, False)
+    for path in (f"issues/{pull}", f"issues/{pull}/comments"):
+        refused = hub.get(path, token=token)
+        assert refused.status_code == 403
+        assert refused.json()["message"].startswith("Resource not accessible by")
+
+
+@pytest.mark.long
+def test_iss_29_the_list_names_the_app_whose_merge_closed_an_issue(hub: Hub):
+    issue, app = hub.issue()["number"], "merger[bot]"
+    pull = hub.pull("iss-29", body=f"Fixes #{issue}")["number"]
+    hub.steer("/issues", {"action": "merge", "number": pull, "login": app})
+    listed = {each["number"]: each for each in hub.get("issues?state=closed").json()}
+    assert (listed[issue]["closed_by"]["login"], listed[issue]["state_reason"]) == (app, "completed")
+
+
 def test_iss_10_labels_are_anded_in_any_case_and_unknown_ones_match_nothing(hub: Hub):
     both = hub.issue(labels=["Ten-A", "Ten-B"])["number"]
     hub.issue(labels=["Ten-A"])

@@ -40,7 +40,7 @@ def touched(world: World, issue: Issue, now: float, actor: User, kind: str, **de
 def announce(world: World, issue: Issue, action: str, actor: User, **parts: Any) -> None:
     # The pull request's own events are announced where pull requests change.
     if issue.pull is None and issue.repository.hooks:
-        shown = issue_view.full_issue(Links(world.origin), issue)
+        shown = issue_view.issue(Links(world.origin), issue)
         hooks.announce(world, issue.repository, "issues", actor, action=action, issue=shown, **parts)
 
 
@@ -153,7 +153,7 @@ def announce_comment(world: World, issue: Issue, made: Comment, action: str, act
     if issue.repository.hooks:
         links = Links(world.origin)
         parts = {
-            "issue": issue_view.full_issue(links, issue),
+            "issue": issue_view.issue(links, issue),
             "comment": issue_view.comment(links, issue, made),
         }
         hooks.announce(world, issue.repository, "issue_comment", actor, action=action, **parts)

@@ -34,7 +34,7 @@ async def add(call: Call) -> Answer:
     logins = fields.texts(call.fields, "assignees") or []
     users = assignees.known(call.world, call.repository, logins, call.installation)
     assignees.assign(call.world, issue, call.user, call.now, users)
-    return Answer(201, view.full_issue(call.links, issue))
+    return Answer(201, view.issue(call.links, issue))
 
 
 async def remove(call: Call) -> Answer:
@@ -42,7 +42,7 @@ async def remove(call: Call) -> Answer:
     call.need("triage", *AREAS)
     logins = fields.texts(call.fields, "assignees") or []
     assignees.unassign(call.world, issue, call.user, call.now, logins)
-    return Answer(200, view.full_issue(call.links, issue))
+    return Answer(200, view.issue(call.links, issue))
 
 
 routes = [

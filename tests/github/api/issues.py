@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.github.acts import assignees, issues, labels
 from tests.github.acts.pulls import reopen_pull
 from tests.github.api.listing import listed, wanted_list
-from tests.github.api.lookup import issue_by_id, need_issues, the_issue
+from tests.github.api.lookup import is_hidden, issue_by_id, need_issues, the_issue
 from tests.github.model.issues import STATE_REASONS, Issue
 from tests.github.model.users import at_least
 from tests.github.view import issue as view
@@ -22,6 +22,7 @@ async def list_issues(call: Call) -> Answer:
     need_issues(call)
     hidden = call.world.switches.lag("FLT-04", call.path)
     found = listed(call.repository, wanted_list(call), call.now - hidden if hidden else None)
+    found = [issue for issue in found if not is_hidden(call, issue)]
     answer = call.many(found, lambda issue: view.issue(call.links, issue))
     insert_between_pages(call)
     return answer
@@ -52,7 +53,7 @@ async def create(call: Call) -> Answer:
         assignees.assign(world, issue, user, call.now, users)
         issue.type = fields.text(body, "type")
     issues.announce(world, issue, "opened", user)
-    return created(view.full_issue(call.links, issue))
+    return created(view.issue(call.links, issue))
 
 
 def check_access(call: Call) -> None:
@@ -65,7 +66,7 @@ def check_access(call: Call) -> None:
 
 
 async def read(call: Call) -> Answer:
-    return Answer(200, view.full_issue(call.links, the_issue(call)))
+    return Answer(200, view.issue(call.links, the_issue(call)))
 
 
 async def edit(call: Call) -> Answer:
@@ -86,7 +87,7 @@ async def edit(call: Call) -> Answer:
     if full:
         change_sets(call, issue, wanted, people)
     await change_state(call, issue, state)
-    return Answer(200, view.full_issue(call.links, issue))
+    return Answer(200, view.issue(call.links, issue))
 
 
 def wanted_state(body: dict[str, object]) -> str | None:

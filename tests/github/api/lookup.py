@@ -32,7 +32,14 @@ def find_issue(call: Call, repository: Repository, number: int) -> Issue:
         raise moved(call, issue.moved_to)
     if issue.pull is None:
         need_issues(call)
+    if call.token and repository.private and is_hidden(call, issue):
+        raise Problem(403, call.token.refusal)
     return issue
+
+
+def is_hidden(call: Call, issue: Issue) -> bool:
+    """A token without the permission for pull requests does not see them, even under `/issues`."""
+    return bool(issue.pull and call.token and not call.token.allows("pull_requests", "read"))
 
 
 def moved(call: Call, issue: Issue) -> Problem:

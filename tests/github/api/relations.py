@@ -37,7 +37,7 @@ async def parent(call: Call) -> Answer:
     found = the_issue(call).parent
     if found is None:
         raise not_found()
-    return Answer(200, view.full_issue(call.links, found))
+    return Answer(200, view.issue(call.links, found))
 
 
 def ancestors(issue: Issue) -> list[Issue]:
@@ -58,7 +58,7 @@ async def add_child(call: Call) -> Answer:
     child.parent = issue
     issue.children.append(child)
     issues.touched(call.world, issue, call.now, call.user, "sub_issue_added")
-    return created(view.full_issue(call.links, child))
+    return created(view.issue(call.links, child))
 
 
 def detach(child: Issue) -> None:
@@ -74,7 +74,7 @@ async def remove_child(call: Call) -> Answer:
     if child.parent is not issue:
         raise not_found()
     detach(child)
-    return Answer(200, view.full_issue(call.links, child))
+    return Answer(200, view.issue(call.links, child))
 
 
 async def prioritise(call: Call) -> Answer:
@@ -88,7 +88,7 @@ async def prioritise(call: Call) -> Answer:
         raise Problem(422, NOT_THAT_ID)
     others.insert(places[0] + (after is not None), child)
     issue.children = others
-    return Answer(200, view.full_issue(call.links, child))
+    return Answer(200, view.issue(call.links, child))
 
 
 async def list_blockers(call: Call) -> Answer:
@@ -108,7 +108,7 @@ async def add_blocker(call: Call) -> Answer:
     issue.blocked_by.append(blocker)
     blocker.blocking.append(issue)
     issues.touched(call.world, issue, call.now, call.user, "blocked_by_added")
-    return created(view.full_issue(call.links, issue))
+    return created(view.issue(call.links, issue))
 
 
 async def remove_blocker(call: Call) -> Answer:
@@ -119,7 +119,7 @@ async def remove_blocker(call: Call) -> Answer:
         raise not_found()
     issue.blocked_by = [each for each in issue.blocked_by if each is not blocker]
     blocker.blocking = [each for each in blocker.blocking if each is not issue]
-    return Answer(200, view.full_issue(call.links, issue))
+    return Answer(200, view.issue(call.links, issue))
 
 
 routes = [

@@ -119,7 +119,7 @@ async def opened_pull(ask: Ask) -> Issue:
 async def linked(ask: Ask) -> Issue:
     """The timeline shows that the pull request `source` mentions the issue. A link in the sidebar has no source."""
     source = ask.repository.issues.get(ask.body.get("source", 0))
-    detail = {"source": {"type": "issue", "issue": view.full_issue(ask.links, source)}} if source else {}
+    detail = {"source": {"type": "issue", "issue": view.issue(ask.links, source)}} if source else {}
     kind = "cross-referenced" if source else "connected"
     issues.touched(ask.world, ask.issue, ask.now, ask.person, kind, **detail)
     return ask.issue
@@ -167,7 +167,7 @@ def shown(ask: Ask, issue: Issue) -> dict[str, Any]:
         "draft": the_pull(issue).draft if issue.pull else None,
     }
     comments = [view.comment(ask.links, issue, each) for each in issue.comments]
-    return {**view.full_issue(ask.links, issue), **extra, "comment_list": comments}
+    return {**view.issue(ask.links, issue), **extra, "comment_list": comments}
 
 
 async def listed(ask: Ask) -> Any:

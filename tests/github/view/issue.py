@@ -63,6 +63,7 @@ def issue(links: Links, value: Issue) -> dict[str, Any]:
         "created_at": stamp(value.created_at),
         "updated_at": stamp(value.updated_at),
         "closed_at": stamp(value.closed_at),
+        "closed_by": people.maybe_user(links, value.closed_by),
         "author_association": people.association(value.repository, value.author),
         "type": {"name": value.type} if value.type else None,
         "active_lock_reason": value.lock_reason,
@@ -117,11 +118,6 @@ def pull_marker(links: Links, value: Issue) -> dict[str, Any]:
         "merged_at": stamp(value.pull.merged_at),
     }
     return {"draft": value.pull.draft, "pull_request": marker}
-
-
-def full_issue(links: Links, value: Issue) -> dict[str, Any]:
-    """As GET by number shows it: also who closed it."""
-    return {**issue(links, value), "closed_by": people.maybe_user(links, value.closed_by)}
 
 
 def comment(links: Links, parent: Issue, value: Comment) -> dict[str, Any]:

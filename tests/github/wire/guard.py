@@ -11,6 +11,10 @@ from tests.github.wire.problem import GraphQLLimit, Problem, not_found, unauthen
 from tests.github.wire.routing import NAMED, NUMBERED, Route
 
 SECONDARY = "You have exceeded a secondary rate limit. Please wait a few minutes before you try again."
+SIGN_ON = (
+    "Resource protected by organization SAML enforcement. "
+    "You must grant your OAuth token access to this organization."
+)
 READS = ("GET", "HEAD")
 GIT_FOLDERS = ("/git/", "/commits", "/branches", "/compare/", "/contents")
 
@@ -86,6 +90,9 @@ def find_repository(call: Call, route: Route) -> Repository | None:
 def visible(call: Call, repository: Repository | None) -> Repository:
     if repository is None or not at_least(call.role_in(repository), "read"):
         raise not_found()
+    enforced = call.world.switches.look("SSO", call.method, call.path)
+    if enforced and call.token and call.token.value == enforced.options.get("token"):
+        raise Problem(403, SIGN_ON)
     return repository
 
 

@@ -25,6 +25,7 @@ STANDING = {
     "STA-05",
     "PRM-01",
     "PRM-02",
+    "SSO",
     "CPL-01",
     "TIM-01",
     "LOG-01",

@@ -9,8 +9,8 @@ throws one of three failures:
 
 A claim gives one process the sole right to create one issue or pull request. It is the git ref
 `refs/error-aggregator/issue/<group>`, or `pull` instead of `issue`. The ref points at a commit whose message is a
-`Claim` as JSON. GitHub creates and fast-forwards a ref atomically, so only one of several processes succeeds. That one
-may create.
+`Claim` as JSON. GitHub creates a ref only once, and moves it only from the commit that the request names. So only one
+of several processes succeeds, and that process may create.
 
     (no ref) ──create──▶ creating ──▶ filed n
                             │  ▲
@@ -207,6 +207,14 @@ class NotSent(Failure):
     kind = "not_sent"
 
 
+class GraphQLLimited(NotSent):
+    """GraphQL's own rate limit was reached. Calls that use only REST still work."""
+
+    @property
+    def stops(self) -> bool:
+        return False
+
+
 class Unsure(Failure):
     """It may have been done."""
 
@@ -261,7 +269,7 @@ class Issue(msgspec.Struct, frozen=True):
     author_association: str  # OWNER, MEMBER, COLLABORATOR, CONTRIBUTOR, NONE, …
     created_at: float  # Unix seconds
     closed_at: float  # 0 while open
-    closed_by: str = ""  # login; only known if the issue was read by number
+    closed_by: str = ""  # login
     assignees: tuple[str, ...] = ()  # logins
     has_milestone: bool = False
 
@@ -375,11 +383,15 @@ class CreateClaim(Call[Claim | None], frozen=True):
 
 
 class AdvanceClaim(Call[Claim | None], frozen=True):
-    """Fast-forward the ref from the commit `claim.parent`. Returns the claim with its `sha`, or None if another process
-    was quicker. Repeating it is safe.
+    """Move the ref if it points at the commit `claim.parent`. Returns the claim with its `sha`, or None if another
+    process was quicker. Repeating it is safe. Also raises `GraphQLLimited`.
+
+    Until `held_until` on the clock of `Elapsed`, the caller knows that no other process can take the claim over. The
+    ref is then set without the comparison, which needs GraphQL.
     """
 
     claim: Claim
+    held_until: float = 0.0
 
 
 class CreateIssue(Call[Issue], frozen=True):

@@ -4,6 +4,9 @@ The commit is created first and has no effect. Only the ref counts, and GitHub c
 depends on nothing but the claim, because its dates and tree are fixed. So the same claim always makes the same commit.
 If an answer is lost, a look at the ref shows whether it points at that commit.
 
+REST compares the old commit only when it updates a branch: it sets any other ref, even with `force: false`. So a claim
+is moved with GraphQL's `updateRefs` and `beforeOid`. GraphQL cannot read such a ref, so REST creates and reads it.
+
 The tree has one small file. GitHub answers 500 to a commit with the empty tree. A commit with the files of the
 repository would count as one that adds its workflows, and most tokens may not do that.
 """
@@ -20,6 +23,7 @@ from aggregator.github import (
     AdvanceClaim,
     Claim,
     CreateClaim,
+    Failure,
     NotSent,
     ReadClaim,
     Rejected,
@@ -30,7 +34,7 @@ from aggregator.github import (
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.github.client import send
-from node.github.errors import says, text_of
+from node.github.errors import read_graphql_refusal, says, text_of
 from node.github.repository import Session
 
 AUTHOR = {"name": "error-aggregator", "email": "error-aggregator@localhost"}
@@ -83,28 +87,58 @@ async def create_claim(session: Session, call: CreateClaim) -> Claim | None:
 
 
 async def advance_claim(session: Session, call: AdvanceClaim) -> Claim | None:
-    claim = call.claim
-    repository = await session.writable(claim.repository)
-    sha = await _create_commit(session, repository, claim, parents=[claim.parent])
-    url = f"{repository.url}/git/{quote(ref(claim.group, claim.kind))}"
+    repository = await session.writable(call.claim.repository)
+    sha = await _create_commit(session, repository, call.claim, parents=[call.claim.parent])
+    claim = replace(call.claim, sha=sha)
+    is_held = session.clock.elapsed() < call.held_until
+    move, resource = (_set_ref, "core") if is_held else (_swap_ref, "graphql")
+    refusals: list[Failure] = []
 
     def advance(g: Github) -> bool:
-        try:
-            send(g, "PATCH", url, {"sha": sha, "force": False})
-        except GithubException as error:
-            if says(error, 422, "not a fast forward"):
-                return False
-            raise _refusal(error) from None
-        return True
+        if refusal := move(g, repository, claim):
+            refusals.append(refusal)
+        return refusal is None
 
-    if await session.client.write("advance claim", advance):
-        return replace(claim, sha=sha)
+    if await session.client.write("advance claim", advance, resource=resource):
+        return claim
+    # GitHub does not say that another process was quicker, so only the ref can tell.
     try:
         head = await _read_winner(session, claim)
     except Rejected:
         return None
-    # The head is ours if an answer was lost, or a request was delivered twice.
-    return head if head is not None and head.sha == sha else None
+    if head is not None and head.sha == sha:  # An answer was lost, or a request was delivered twice.
+        return claim
+    if is_held or (head is not None and head.sha != claim.parent):
+        return None
+    raise refusals[0]
+
+
+def _swap_ref(g: Github, repository: Repository, claim: Claim) -> Failure | None:
+    """Move the ref if it points at the claim's parent. Returns what a refusal means if the ref is unchanged."""
+    update = {"name": ref(claim.group, claim.kind), "beforeOid": claim.parent, "afterOid": claim.sha}
+    given = {"repositoryId": repository.node_id, "refUpdates": [update]}
+    try:
+        g.requester.graphql_named_mutation("updateRefs", given, "clientMutationId")
+    except GithubException as error:
+        refusal = read_graphql_refusal(error)
+        if refusal is None:
+            raise
+        if refusal.reason is Reason.FORBIDDEN:
+            raise refusal from None
+        return Rejected(Reason.CLAIM_REFUSED, refusal.text) if isinstance(refusal, Rejected) else refusal
+    return None
+
+
+def _set_ref(g: Github, repository: Repository, claim: Claim) -> Failure | None:
+    """Move the ref from any commit. Returns the refusal if another process was moving it, too."""
+    url = f"{repository.url}/git/{quote(ref(claim.group, claim.kind))}"
+    try:
+        send(g, "PATCH", url, {"sha": claim.sha, "force": False})
+    except GithubException as error:
+        if says(error, 422, "cannot be updated") or says(error, 422, "not a fast forward"):
+            return Rejected(Reason.CLAIM_REFUSED, text_of(error))
+        raise _refusal(error) from None
+    return None
 
 
 async def _create_commit(

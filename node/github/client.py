@@ -32,7 +32,7 @@ from urllib3 import HTTPResponse, Retry
 from urllib3.connectionpool import ConnectionPool
 
 from aggregator import __version__
-from aggregator.github import Failure, NotSent
+from aggregator.github import Failure, GraphQLLimited, NotSent
 from aggregator.reason import Reason
 from node.clock import Clock
 from node.github.errors import LONGEST_WAIT, Moved, failure_of
@@ -195,7 +195,7 @@ class GitHubClient:
             if failure.reason is Reason.BAD_CREDENTIALS:
                 self._main.is_refused = True
             if failure.reason is Reason.RATE_LIMITED and failure is not error:
-                failure.retry_after = self._begin_limit(resource, failure)
+                failure = _limited(resource, failure.text, self._begin_limit(resource, failure))
             raise failure from None  # the original holds the request with its headers
         finally:
             remaining, limit = self._github.requester.rate_limiting
@@ -216,7 +216,7 @@ class GitHubClient:
         limit = self._limits[resource]
         wait = limit.until - self._clock.elapsed()
         if wait > 0:
-            raise NotSent(Reason.RATE_LIMITED, limit.text, wait)
+            raise _limited(resource, limit.text, wait)
 
     def _begin_limit(self, resource: str, failure: Failure) -> float:
         """Returns the seconds to wait. A limit that several lanes meet at once counts once."""
@@ -258,6 +258,10 @@ def get(g: Github, url: str, query: dict[str, Any] | None = None) -> Any:
 
 def send(g: Github, method: str, url: str, content: object = None) -> Any:
     return g.requester.requestJsonAndCheck(method, url, input=content)[1]
+
+
+def _limited(resource: str, text: str, wait: float) -> NotSent:
+    return (GraphQLLimited if resource == "graphql" else NotSent)(Reason.RATE_LIMITED, text, wait)
 
 
 def _auth(token: GitHubToken) -> Auth.Auth:

@@ -135,6 +135,21 @@ def about_new_issue() -> Generator[None]:
         raise
 
 
+def read_graphql_refusal(error: GithubException) -> Failure | None:
+    """The meaning of an error in the answer to a mutation. None for a rate limit, and for an error of HTTP.
+
+    An error without a known type does not tell whether the mutation was carried out.
+    """
+    if error.status != GRAPHQL_ERROR or _is_graphql_limit(error, _message(error).lower()):
+        return None
+    types, text = _list_types(error), _clean(_message(error))
+    if "FORBIDDEN" in types or "INSUFFICIENT_SCOPES" in types:
+        return Rejected(Reason.FORBIDDEN, text)
+    if "UNPROCESSABLE" in types:
+        return Rejected(Reason.REJECTED, text)
+    return Unsure(Reason.OUTCOME_UNKNOWN, text)
+
+
 def text_of(error: GithubException) -> str:
     """GitHub's own words, short and redacted, after the status."""
     return _clean(f"{error.status} {_message(error)}")
@@ -180,8 +195,12 @@ def _is_rate_limit(status: int, message: str, headers: Mapping[str, str]) -> boo
 
 def _is_graphql_limit(error: GithubException, message: str) -> bool:
     """GitHub uses both `RATE_LIMIT` and `RATE_LIMITED`, and documents no type for a secondary limit."""
-    types = [str(each.get("type")) for each in _list_details(error) if isinstance(each, dict)]
+    types = _list_types(error)
     return any(each.startswith("RATE_LIMIT") for each in types) or "secondary rate limit" in message
+
+
+def _list_types(error: GithubException) -> list[str]:
+    return [str(each.get("type")) for each in _list_details(error) if isinstance(each, dict)]
 
 
 def date_of(headers: Mapping[str, Any], default: float = 0.0) -> float:

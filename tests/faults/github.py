@@ -16,6 +16,7 @@ from tests.github.wire.switches import COUNTED, LAGS
 
 Strike = Callable[[Scene], Awaitable[None]]
 ISSUES, REFS, COMMITS, CLAIM = "/issues$", "/git/refs$", "/git/commits$", "/git/ref/"
+GRAPHQL = "/graphql$"
 LASTING = 8.0  # seconds after which a lasting fault ends, counted from its first hit
 MEETING = 20.0  # seconds for the first hit: five ticks
 
@@ -34,6 +35,7 @@ WRITES = [
     Switch("POST", REFS),
     Switch("POST", ISSUES),
     Switch("PATCH", "/git/refs/"),
+    Switch("POST", GRAPHQL),
 ]
 READS = [Switch("GET", ISSUES), Switch("GET", CLAIM)]
 
@@ -108,6 +110,8 @@ def set_switch(scene: Scene, identifier: str, switch: Switch) -> None:
     # a node reads it after it has lost a claim, or if it does not know that it won
     if switch.path == CLAIM:
         scene.fault("FLT-01", "POST", REFS)
+    if switch.path == GRAPHQL:  # Only a takeover or a second attempt moves a claim with GraphQL.
+        scene.fault("FLT-02", "POST", ISSUES)
 
 
 async def outlast(scene: Scene, identifier: str) -> str:

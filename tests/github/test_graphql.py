@@ -86,6 +86,18 @@ def test_gql_04_update_refs_compares_by_value(hub: Hub):
 
 
 @pytest.mark.long
+def test_gql_04_update_refs_guards_any_ref_and_refuses_without_a_type(hub: Hub):
+    start, name = hub.head(), "refs/other/gql-04"
+    hub.post("git/refs", {"ref": name, "sha": start})
+    first, second = hub.commit(start, "first"), hub.commit(start, "second")
+    assert "errors" not in update_refs(hub, {"name": name, "beforeOid": start, "afterOid": first})
+    (error,) = update_refs(hub, {"name": name, "beforeOid": start, "afterOid": second})["errors"]
+    assert "type" not in error
+    assert error["message"].startswith("Something went wrong")
+    assert hub.get("git/ref/other/gql-04").json()["object"]["sha"] == first
+
+
+@pytest.mark.long
 def test_gql_05_update_refs_is_all_or_nothing(hub: Hub):
     head = hub.branch("gql-05")
     child = hub.commit(head, "child")
@@ -166,7 +178,7 @@ def test_pygithub_sees_graphql_refusals_as_its_exceptions(hub: Hub):
     given = {"repositoryId": repository.node_id, "refUpdates": [update]}
     with pytest.raises(github.GithubException) as caught:
         requester.graphql_named_mutation("updateRefs", given, "clientMutationId")
-    assert caught.value.data["errors"][0]["type"] == "STALE_DATA"
+    assert caught.value.status == 400
 
 
 @pytest.mark.long

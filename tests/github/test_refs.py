@@ -41,7 +41,7 @@ def test_ref_02_of_twelve_creators_exactly_one_wins(hub: Hub):
 
 
 @pytest.mark.long
-def test_ref_03_without_force_only_descendants_are_taken(hub: Hub):
+def test_ref_03_without_force_a_branch_takes_only_descendants(hub: Hub):
     first = hub.branch("ref-03")
     child, sibling = hub.commit(first, "child"), hub.commit(None, "sibling")
     assert hub.patch("git/refs/heads/ref-03", {"sha": child, "force": False}).status_code == 200
@@ -51,7 +51,29 @@ def test_ref_03_without_force_only_descendants_are_taken(hub: Hub):
 
 
 @pytest.mark.long
-def test_ref_04_of_twelve_updates_to_siblings_exactly_one_wins(hub: Hub):
+def test_ref_03_any_other_ref_takes_a_sibling_or_an_ancestor(hub: Hub):
+    first = hub.commit(None, "first")
+    create(hub, "refs/other-03/claim", first)
+    for target in (hub.commit(first, "child"), hub.commit(first, "sibling"), first):
+        assert hub.patch("git/refs/other-03/claim", {"sha": target, "force": False}).status_code == 200
+        assert hub.get("git/ref/other-03/claim").json()["object"]["sha"] == target
+
+
+@pytest.mark.long
+def test_ref_04_updates_of_any_other_ref_are_refused_only_while_they_overlap(hub: Hub):
+    start, path = hub.head(), "git/refs/other-04/claim"
+    create(hub, "refs/other-04/claim", start)
+    shas = [hub.commit(start, f"sibling {place}") for place in range(6)]
+    answers = at_once([lambda sha=sha: hub.patch(path, {"sha": sha}) for sha in shas])
+    winners = {each.json()["object"]["sha"] for each in answers if each.status_code == 200}
+    refusals = {(each.status_code, each.json()["message"]) for each in answers if each.is_error}
+    assert refusals <= {(422, "Reference cannot be updated")}
+    assert hub.get("git/ref/other-04/claim").json()["object"]["sha"] in winners
+    assert [hub.patch(path, {"sha": sha}).status_code for sha in shas[:2]] == [200, 200]
+
+
+@pytest.mark.long
+def test_ref_04_of_twelve_updates_of_a_branch_to_siblings_exactly_one_wins(hub: Hub):
     start = hub.branch("ref-04")
     shas = [hub.commit(start, f"sibling {place}") for place in range(12)]
     answers = at_once([lambda sha=sha: hub.patch("git/refs/heads/ref-04", {"sha": sha}) for sha in shas])
@@ -108,14 +130,18 @@ def test_ref_09_matching_refs_come_without_pages(hub: Hub):
 
 
 @pytest.mark.long
-def test_ref_10_a_namespace_of_ones_own_works_like_branches(hub: Hub):
+def test_ref_10_only_rest_can_read_a_namespace_of_ones_own(hub: Hub):
     first = hub.commit(None, "first")
     second = hub.commit(first, "second")
     assert create(hub, "refs/fleet/issue/abc", first).status_code == 201
     assert hub.get("git/ref/fleet/issue/abc").json()["object"]["sha"] == first
     assert [ref["ref"] for ref in hub.get("git/matching-refs/fleet/").json()] == ["refs/fleet/issue/abc"]
     assert hub.patch("git/refs/fleet/issue/abc", {"sha": second, "force": False}).status_code == 200
-    assert hub.patch("git/refs/fleet/issue/abc", {"sha": first, "force": False}).status_code == 422
+    query = """query($id: ID!) { node(id: $id) { ... on Repository {
+        ref(qualifiedName: "refs/fleet/issue/abc") { name }
+        refs(refPrefix: "refs/fleet/", first: 9) { nodes { name } } } } }"""
+    read = hub.graphql(query, {"id": hub.get("").json()["node_id"]})
+    assert read == {"data": {"node": {"ref": None, "refs": {"nodes": []}}}}
     assert hub.delete("git/refs/fleet/issue/abc").status_code == 204
 
 

@@ -79,11 +79,8 @@ class Director:
         stage.calm = True
         stage.world.tell("-------- all is healed")
         self._calm_weather()
-        stage.github.down, stage.github.slow, stage.github.limited = (
-            False,
-            0.0,
-            {"all": 0.0, "writes": 0.0},
-        )
+        stage.github.down, stage.github.slow = False, 0.0
+        stage.github.limited = dict.fromkeys(stage.github.limited, 0.0)
         stage.github.faults = Faults()
         for node in stage.machines.values():
             node.armed.clear()
@@ -283,7 +280,7 @@ class Director:
         if what == "down":
             github.down = True
             self._later(step, lambda: setattr(github, "down", False))
-        elif what in ("all", "writes"):
+        elif what in github.limited:
             github.limited[what] = self.stage.world.now + step.seconds
         elif what == "slow":
             github.slow = step.amount

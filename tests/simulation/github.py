@@ -1,8 +1,9 @@
 """A virtual GitHub with the guarantees and the faults that the filing procedure must handle.
 
-Guarantees: creating and fast-forwarding a ref is atomic, an issue can be read by number once it exists, and numbers
-rise. Faults: requests and answers get lost or delayed, lists and refs are stale, limits apply, and GitHub is
-unreachable. People close, reopen, edit and delete issues.
+Guarantees: a ref is created only once, GraphQL moves it only from the expected commit, an issue can be read by number
+once it exists, and numbers rise. REST moves a claim from any commit, and the token cannot see pull requests.
+Faults: requests and answers get lost or delayed, lists and refs are stale, limits apply, and GitHub is unreachable.
+People close, reopen, edit and delete issues.
 """
 
 import hashlib
@@ -25,6 +26,7 @@ from aggregator.github import (
     DuplicateOf,
     EditIssue,
     Failure,
+    GraphQLLimited,
     HighestNumber,
     Issue,
     IssueEvent,
@@ -121,16 +123,18 @@ class VirtualGitHub:
         self.on_change: Callable[[], None] = lambda: None
         self.down = False
         self.slow = 0.0  # additional seconds that a request or an answer may take
-        self.limited = {"all": 0.0, "writes": 0.0}  # time until which a rate limit applies
+        self.limited = {"all": 0.0, "writes": 0.0, "graphql": 0.0}  # when each rate limit ends
         self.caller = ""  # the machine that sent the call
         self.process: object = None  # of that machine
         self.lists: dict[object, list[float]] = {}  # times of all lists by process
         self.late = 0.0  # seconds between the sender's last check and the arrival of the call
+        self.epoch = 0.0  # the time at which the sender's elapsed clock showed zero
         # issues that were transferred to a place that the token cannot see
         self.out_of_sight: set[int] = set()
         # issues that may exist beside another one: created too late, or reopened by a person
         self.excused: set[int] = set()
         self.discussions: set[int] = set()
+        self.hidden_pulls: set[int] = set()
         self.touched: set[str] = set()  # groups whose issues people have changed
 
     def latency(self, who: str) -> float:
@@ -246,6 +250,7 @@ class VirtualGitHub:
         """A person deletes the repository and creates it again under the same name. People create issues in it."""
         for every in (self.issues, self.refs, self.moved, self.discussions, self.excused, self.locked):
             every.clear()
+        self.hidden_pulls.clear()
         for number in range(3):
             self.report_by_hand(f"Question {number}", "How do I install it?", "somebody")
 
@@ -254,6 +259,13 @@ class VirtualGitHub:
         number = self.report_by_hand("How do I install it?", "", author)
         self.issues[number].hidden = True
         self.discussions.add(number)
+        return number
+
+    def open_hidden_pull(self, author: str) -> int:
+        """A person opens a pull request. No list shows it to the token, and reading its number returns 403."""
+        number = self.report_by_hand("Tidy up", "", author)
+        self.issues[number].hidden = True
+        self.hidden_pulls.add(number)
         return number
 
     def _do(self, call: Call[Any]) -> Any:
@@ -281,7 +293,8 @@ class VirtualGitHub:
             case CreateClaim(claim=claim):
                 return self._create_claim(claim)
             case AdvanceClaim(claim=claim):
-                return self._advance(claim)
+                is_held = self.world.now - self.late - self.epoch < call.held_until
+                return self._set_claim(claim) if is_held else self._swap_claim(claim)
             case CreateIssue():
                 labels = () if self.drops_labels else call.labels
                 issue = self._create(msgspec.structs.replace(call, labels=labels), BOT)
@@ -314,6 +327,8 @@ class VirtualGitHub:
                 raise AssertionError(f"no such call: {call}")
 
     def _read_issue(self, call: ReadIssue) -> Issue | None:
+        if call.number in self.hidden_pulls:
+            raise Rejected(Reason.FORBIDDEN, "403 Resource not accessible by personal access token")
         if call.number in self.out_of_sight:
             raise Rejected(Reason.TRANSFERRED, "its new place answers 404")
         stored = self.stored(call.repository, call.number)
@@ -349,12 +364,27 @@ class VirtualGitHub:
         heads = self.refs.setdefault(claim.group, [committed])
         return committed if heads[-1].sha == committed.sha else self._read_claim(claim.group)
 
-    def _advance(self, claim: Claim) -> Claim | None:
-        committed = _commit(claim)
-        heads = self.refs.get(claim.group, [])
+    def _set_claim(self, claim: Claim) -> Claim:
+        """REST does not compare the old commit of a ref that is not a branch."""
+        committed, heads = _commit(claim), self.refs.get(claim.group)
+        if not heads:
+            raise Rejected(Reason.CLAIM_REFUSED, "422 Reference does not exist")
+        if heads[-1].sha != committed.sha:
+            heads.append(committed)
+        return committed
+
+    def _swap_claim(self, claim: Claim) -> Claim | None:
+        """GraphQL compares the old commit. Its refusal has no type, so the node reads the ref, which may be stale."""
+        if (wait := self.limited["graphql"] - self.world.now) > 0:
+            raise GraphQLLimited(Reason.RATE_LIMITED, "API rate limit already exceeded", wait)
+        committed, heads = _commit(claim), self.refs.get(claim.group)
         if heads and heads[-1].sha == claim.parent:
             heads.append(committed)
-        return committed if heads and heads[-1].sha == committed.sha else None
+            return committed
+        head = self._read_claim(claim.group)
+        if head is None or head.sha == claim.parent:
+            raise Unsure(Reason.OUTCOME_UNKNOWN, "Something went wrong while executing your query.")
+        return head if head.sha == committed.sha else None
 
     def _create(self, call: CreateIssue, author: str) -> Issue:
         number = max([0, *self.issues, *self.moved]) + 1

@@ -358,6 +358,7 @@ class Account:
         node = self._node
         github = node.github
         github.caller, github.process, github.late = node.place, self._process, late
+        github.epoch = node.world.now - node.elapsed()
         answer = failure = None
         try:
             github.let_in(call, revoked=node.revoked, no_refs=node.no_refs)

@@ -35,6 +35,7 @@ GITHUB = (
     "down",
     "all",
     "writes",
+    "graphql",
 )
 PEOPLE = (
     "close",

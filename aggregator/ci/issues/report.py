@@ -17,7 +17,17 @@ from aggregator.ci.states.tracker import Examined, Tracker, read_later_green
 from aggregator.ci.watching.tags import Tags
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.github import Issue, ListIssues, ReadClaim, ReadIssue, Steps, ask, try_ask
+from aggregator.github import (
+    Issue,
+    ListIssues,
+    NotSent,
+    ReadClaim,
+    ReadIssue,
+    Steps,
+    Unsure,
+    ask,
+    try_ask,
+)
 from aggregator.issues.creating.create import find_or_create
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed
@@ -140,7 +150,14 @@ class Report:
         task = work.task
         if number := (yield from find_issue_of_fleet(work)):
             return task.outcome("filed", Reason.CI_OF_FLEET, number)
-        done = yield from find_or_create(work)
+        try:
+            done = yield from find_or_create(work)
+        except (NotSent, Unsure) as failure:
+            if failure.stops:
+                raise
+            # Only this claim could not be moved. A rate limit may last an hour, which is too long for a job to wait.
+            again = 0.0 if failure.reason is Reason.RATE_LIMITED else work.settings.takeover_age
+            return task.outcome("waiting", failure.reason, again=again, text=failure.text)
         if done.reason is Reason.FOUND:
             issue = yield from try_ask(ReadIssue(task.repository, done.number))
             if issue is None:

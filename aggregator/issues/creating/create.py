@@ -10,11 +10,14 @@ dead, may wait for a lost answer, or may have been this node before a restart. S
 1. The claim must stay unchanged for the takeover age. Its holder gives up long before that.
 2. List all newer issues. Then read the numbers that the list lacks, until 20 in a row do not exist. The list may lag,
    but reads by number do not.
-3. Take the claim over by fast-forward. Only one process wins, and only from the head that it has waited for.
+3. Take the claim over. Only one process wins, and only from the head that it has waited for.
 4. Create within the deadline.
 
 **Recording.** *Filed* may follow every *creating* or *released* head, because a number that exists ends all attempts.
 If the claim already names another issue, that one stays, and this one is closed as its duplicate.
+
+Every move of a claim compares its head, which only GraphQL can do. There is one exception, so that a new issue does not
+depend on GraphQL's quota: within its deadline, the holder records the issue that it has just created without comparing.
 """
 
 from typing import TypeGuard
@@ -148,9 +151,12 @@ def win(claim: Claim, retry: RetryState) -> Steps[Claim | None]:
 
     After a lost answer, the claim is read. If that fails, this raises `NotSent`: nothing was created under the claim.
     """
-    retry.unsent = claim.nonce
+    earlier, retry.unsent = retry.unsent, claim.nonce
     try:
         return (yield from ask(AdvanceClaim(claim) if claim.parent else CreateClaim(claim)))
+    except NotSent:
+        retry.unsent = earlier  # The head may still be this process's unused claim.
+        raise
     except Unsure as failure:
         head = yield from ask(ReadClaim(claim.repository, claim.group, claim.kind))
         if head is not None and head.nonce == claim.nonce and head.state == "creating":
@@ -189,7 +195,8 @@ def create(work: Work, claim: Claim, started: float, post: CreateIssue) -> Steps
     retry.unrecorded = retry.posted = issue.number
     retry.posted_at = issue.created_at
     yield from begin_additions(work, issue)
-    return (yield from record(work, issue.number, Reason.CREATED, claim))
+    held_until = started + settings.create_deadline
+    return (yield from record(work, issue.number, Reason.CREATED, claim, held_until))
 
 
 def release(claim: Claim, now: float) -> Steps[None]:
@@ -254,14 +261,16 @@ def find_newer(task: FilingTask, settings: FilingSettings, head: Claim) -> Steps
 # Record
 
 
-def record(work: Work, number: int, reason: Reason, head: Claim | None = None) -> Steps[Outcome]:
+def record(
+    work: Work, number: int, reason: Reason, head: Claim | None = None, held_until: float = 0.0
+) -> Steps[Outcome]:
     """Write `number` into the claim, then into the shared state, which so never says more than GitHub.
 
     If that fails, the error stays due, and the next run finds the issue in the list or by the claim. `head`: the claim
-    as this process has just moved it.
+    as this process has just moved it, and `held_until` the end of its deadline.
     """
     task, retry, settings, _ = work
-    filed = yield from put_into_claim(task, settings, number, head)
+    filed = yield from put_into_claim(task, settings, number, head, held_until)
     if filed.generation > task.bundle.generation:  # refiled by a node that this one has not heard yet
         task, number = task.about(task.group, filed.generation), filed.number
     if filed.repository.lower() != task.repository.lower():  # a repository takes its claims along
@@ -295,7 +304,7 @@ def record_found(work: Work, found: OwnIssue) -> Steps[Outcome]:
 
 
 def put_into_claim(
-    task: FilingTask, settings: FilingSettings, number: int, head: Claim | None
+    task: FilingTask, settings: FilingSettings, number: int, head: Claim | None, held_until: float = 0.0
 ) -> Steps[Claim]:
     """Advance the claim to *filed*. Returns its head then, which may name another issue.
 
@@ -306,7 +315,10 @@ def put_into_claim(
         if not is_filed(head, task):
             base = head or claim_for(task, settings, None, number - 1)
             filed = base.filed(number, task.now, task.bundle.generation)
-            head = yield from ask(AdvanceClaim(filed) if filed.parent else CreateClaim(filed))
+            head = yield from ask(
+                AdvanceClaim(filed, held_until) if filed.parent else CreateClaim(filed)
+            )
+            held_until = 0.0  # If this move has failed, another process is moving the claim.
         if is_filed(head, task):
             return head
     raise NotSent(Reason.CLAIMED_BY_OTHER, retry_after=LATER)

@@ -283,13 +283,18 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
         return None
     pull = yield from create_draft(proposal, settings.login)
     saved = yield from record(proposal, pull, sha)
-    try:
-        yield from put_into_claim(task, settings, pull.number, won)
-        if settings.pull_labels:
-            yield from ask(AddLabels(task.repository, pull.number, settings.pull_labels))
-    except Failure:  # the list of pull requests shows what the claim does not
-        return saved
+    yield from _ignore_failure(put_into_claim(task, settings, pull.number, won))
+    if settings.pull_labels:
+        yield from _ignore_failure(ask(AddLabels(task.repository, pull.number, settings.pull_labels)))
     return saved
+
+
+def _ignore_failure(steps: Steps[object]) -> Steps[None]:
+    """The draft is recorded already, and the list of pull requests shows it without its claim and labels."""
+    try:
+        yield from steps
+    except Failure:
+        return
 
 
 def create_draft(proposal: Proposal, login: str) -> Steps[Pull]:

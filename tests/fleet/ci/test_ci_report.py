@@ -139,6 +139,24 @@ def test_report_waits_out_a_stuck_claim(ci, shop, fault):
 
 
 @pytest.mark.long
+def test_second_attempt_that_waits_for_graphql_does_not_hold_up_other_errors(ci, shop):
+    jobs = [
+        {"name": name, "conclusion": "failure", "log": failing(name)} for name in ("test_a", "test_b")
+    ]
+    shop.fault("STA-01", method="POST", path="issues$")
+    with pytest.raises(Problem, match="disabled"):
+        ci.report(ci.red(jobs=jobs))
+    shop.calm()
+    shop.hub.fault("RTE-01", path="/graphql", seconds=3000, skip=1, times=99)  # The login passes.
+    try:
+        assert sorted(ci.report(red := ci.red(jobs=jobs))) == ["CREATED", "RATE_LIMITED"]
+    finally:
+        shop.hub.calm()
+    assert sorted(ci.report(red)) == ["CREATED", "UP_TO_DATE"]
+    assert len(shop.issues()) == 2
+
+
+@pytest.mark.long
 def test_decisions_of_people_hold(ci, shop):
     red = ci.red(ago=100)
     ci.report(red)

@@ -1,12 +1,12 @@
-"""Git references: the one place of the API where compare-and-swap is possible over REST.
+"""Git references. Creating a ref is exclusive, but only a branch is guarded against an outdated update.
 
-A write plans (compares) and swaps under the repository's lock, so of racing writers exactly one wins. Reads are exact,
-unless the FLT-05 switch makes them lag; writes never lag."""
+A write plans (compares) and swaps under the repository's lock. An update of any other ref is refused only while another
+update of that ref is under way. Reads are exact, unless the FLT-05 switch makes them lag; writes never lag."""
 
 from __future__ import annotations
 
 from tests.github.acts import refs
-from tests.github.git.refs import Change, plan_create, plan_delete, plan_update
+from tests.github.git.refs import OVERLAPS, Change, plan_create, plan_delete, plan_update
 from tests.github.git.store import Ref
 from tests.github.view import git as view
 from tests.github.wire import fields
@@ -73,9 +73,16 @@ async def create(call: Call) -> Answer:
 async def update(call: Call) -> Answer:
     call.need("write", "contents")
     sha, force = fields.needed(call.fields, "sha"), fields.flag(call.fields, "force", False)
-    async with call.repository.ref_lock:
-        change = await plan_update(call.repository.git, f"refs/{call.params['ref']}", sha, force)
-        made = await write(call, change, call.world.now())
+    name, moving = f"refs/{call.params['ref']}", call.repository.moving_refs
+    if name in moving and not name.startswith("refs/heads/"):
+        raise Problem(422, OVERLAPS)
+    moving.add(name)
+    try:
+        async with call.repository.ref_lock:
+            change = await plan_update(call.repository.git, name, sha, force)
+            made = await write(call, change, call.world.now())
+    finally:
+        moving.discard(name)
     return Answer(200, view.ref(call.links, call.repository, made))
 
 

@@ -14,6 +14,7 @@ from tests.github.wire.problem import Problem
 EXISTS = "Reference already exists"
 MISSING = "Reference does not exist"
 FAILED = "Reference update failed"
+OVERLAPS = "Reference cannot be updated"
 NOT_FORWARD = "Update is not a fast forward"
 BAD_NAME = "Reference name must start with 'refs/' and have at least two slashes."
 BAD_SHA = "The sha parameter must be exactly 40 characters and contain only [0-9a-f]."
@@ -66,7 +67,8 @@ async def plan_update(store: Store, name: str, sha: str, force: bool) -> Change:
     if current is None:
         raise Problem(422, MISSING)
     await check_object(store, name, sha)
-    if not force and not await store.is_ancestor(current.sha, sha):
+    is_guarded = name.startswith("refs/heads/") and not force  # GitHub simply sets any other ref.
+    if is_guarded and not await store.is_ancestor(current.sha, sha):
         raise Problem(422, NOT_FORWARD)
     return Change(name, current.sha, sha)
 

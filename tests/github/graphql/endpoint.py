@@ -64,11 +64,11 @@ def built() -> GraphQLSchema:
 
 
 def shown(error: GraphQLError) -> dict[str, Any]:
-    """One entry of `errors`. It has a `type` if a resolver refused, and none if the query itself is wrong."""
+    """One entry of `errors`. It has a `type` if a resolver has named one, and none if the query itself is wrong."""
     plain = dict(error.formatted)
     cause = error.original_error
     if isinstance(cause, Refusal):
-        plain = {"type": cause.kind, **plain}
+        plain = {"type": cause.kind, **plain} if cause.kind else {"message": plain["message"]}
     elif isinstance(cause, Problem):
         details = [each["message"] for each in cause.errors or [] if "message" in each]
         plain = {

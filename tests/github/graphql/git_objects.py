@@ -15,6 +15,7 @@ from tests.github.model.users import node_id
 from tests.github.view.checks import BAD, combined_state, latest
 from tests.github.wire.call import Call
 
+READABLE = ("refs/heads/", "refs/tags/")
 STATES = {"failure": "FAILURE", "pending": "PENDING", "success": "SUCCESS"}
 BLAME_RANGE = re.compile(r"^([0-9a-f]{40}) \d+ (\d+) (\d+)$", re.MULTILINE)
 
@@ -152,14 +153,13 @@ async def entries(call: Call, repository: Repository, sha: str) -> list[dict[str
 
 
 async def ref(call: Call, repository: Repository, name: str) -> dict[str, Any] | None:
-    """The ref of this full name, or None."""
-    found = await repository.git.ref(name)
+    """The ref of this full name, or None. GraphQL can read only branches and tags."""
+    found = await repository.git.ref(name) if name.startswith(READABLE) else None
     return None if found is None else shown_ref(call, repository, found)
 
 
 def shown_ref(call: Call, repository: Repository, found: Ref) -> dict[str, Any]:
-    folder = next((each for each in ("refs/heads/", "refs/tags/") if found.name.startswith(each)), None)
-    prefix = folder or found.name.rpartition("/")[0] + "/"
+    prefix = next(each for each in READABLE if found.name.startswith(each))
     from tests.github.graphql.objects import repository_object  # each shows the other
 
     return {

@@ -76,7 +76,8 @@ async def find_object(call: Call, repository: Repository, arguments: Arguments) 
 
 
 async def refs(call: Call, repository: Repository, arguments: Arguments) -> dict[str, Any]:
-    found = await repository.git.refs(arguments["refPrefix"])
+    every = await repository.git.refs(arguments["refPrefix"])
+    found = [ref for ref in every if ref.name.startswith(git_objects.READABLE)]
     return connection(found, arguments, lambda ref: git_objects.shown_ref(call, repository, ref))
 
 

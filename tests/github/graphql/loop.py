@@ -40,7 +40,7 @@ def known(resolve: Callable[[], Any]) -> Lazy:
 
 
 class Refusal(Exception):
-    """An entry of `errors`; `kind` is what GitHub puts into `type`."""
+    """An entry of `errors`; `kind` is what GitHub puts into `type`. If it is empty, the entry has no type."""
 
     def __init__(self, kind: str, message: str) -> None:
         super().__init__(message)

@@ -13,13 +13,14 @@ from tests.github.git.refs import Change, check_name, check_object, plan_create,
 from tests.github.git.store import ZERO, GitError
 from tests.github.git.trees import FILE, Entry, NoSuchPath
 from tests.github.graphql import git_objects
-from tests.github.graphql.loop import Arguments, Refusal
+from tests.github.graphql.loop import Arguments, Refusal, no_node
 from tests.github.graphql.nodes import RefName, need
 from tests.github.graphql.permission import need_role
 from tests.github.model.repositories import Repository
 from tests.github.wire.call import Call
 
 STALE = 'Expected branch to point to "{}" but it did not.  Pull and try again.'
+OPAQUE = "Something went wrong while executing your query. Please include `0000:0000` when reporting this issue."
 
 
 def unprocessable(message: str) -> Refusal:
@@ -99,7 +100,7 @@ async def plan(repository: Repository, wanted: dict[str, Any]) -> Change:
     value = current.sha if current else None
     before = wanted.get("beforeOid")
     if before is not None and before != (value or ZERO):
-        raise Refusal("STALE_DATA", f'{name}: expected "{before}", but it points to "{value or ZERO}".')
+        raise Refusal("", OPAQUE)
     if after == ZERO:
         if current is None:
             raise unprocessable(f"{name}: Reference does not exist")
@@ -138,8 +139,15 @@ async def create_ref(call: Call, given: Arguments) -> Any:
     return {"ref": await git_objects.ref(call, repository, given["name"])}
 
 
+def readable_ref(call: Call, identifier: str) -> RefName:
+    found: RefName = need(call, identifier, RefName)
+    if not found.name.startswith(git_objects.READABLE):
+        raise no_node(identifier)
+    return found
+
+
 async def update_ref(call: Call, given: Arguments) -> Any:
-    found: RefName = need(call, given["refId"], RefName)
+    found = readable_ref(call, given["refId"])
     need_role(call, found.repository, "write", "contents")
     async with found.repository.ref_lock:
         change = await plan_update(
@@ -150,7 +158,7 @@ async def update_ref(call: Call, given: Arguments) -> Any:
 
 
 async def delete_ref(call: Call, given: Arguments) -> Any:
-    found: RefName = need(call, given["refId"], RefName)
+    found = readable_ref(call, given["refId"])
     need_role(call, found.repository, "write", "contents")
     async with found.repository.ref_lock:
         change = await plan_delete(found.repository.git, found.name)

@@ -58,6 +58,7 @@ class Repository:
     ref_writes: deque[RefWrite] = field(default_factory=lambda: deque[RefWrite](maxlen=REF_WRITES_KEPT))
     # Held around every read-compare-write of refs, so that exactly one of several racing writers wins.
     ref_lock: trio.Lock = field(default_factory=trio.Lock)
+    moving_refs: set[str] = field(default_factory=set[str])  # A REST request is updating these refs.
 
     @property
     def full_name(self) -> str:

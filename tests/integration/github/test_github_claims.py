@@ -1,16 +1,20 @@
 """Claims on the stand-in: only one of many processes succeeds, and a lost answer creates no second winner."""
 
 from collections.abc import AsyncGenerator
+from math import inf
 
 import msgspec
 import pytest
 import trio
+from github import GithubException
+from github.Requester import Requester
 
 from aggregator.github import (
     AdvanceClaim,
     Claim,
     CreateClaim,
     Failure,
+    GraphQLLimited,
     NotSent,
     ReadClaim,
     Rejected,
@@ -144,20 +148,80 @@ async def test_advance_with_a_lost_answer_is_unsure_until_it_is_repeated(
     world: World, fault: str
 ) -> None:
     following = (await created(world)).filed(7, 1_800_000_060.0)
-    await world.fault(fault, "PATCH", "*/git/refs/*")
-    with pytest.raises(Unsure):
-        await world.github().perform(AdvanceClaim(following))
-    assert len(await world.asked("PATCH", THE_REF)) == 1
-    assert await world.github().perform(AdvanceClaim(following)) is not None
+    for method, path, held_until in (("POST", "/graphql", 0.0), ("PATCH", THE_REF, inf)):
+        await world.fault(fault, method, path)
+        with pytest.raises(Unsure):
+            await world.github().perform(AdvanceClaim(following, held_until))
+        assert len(await world.asked(method, path)) == 1
+        assert await world.github().perform(AdvanceClaim(following, held_until)) is not None
 
 
 @pytest.mark.long
-async def test_an_advance_after_the_ref_was_removed_is_refused(world: World) -> None:
+async def test_refusal_without_a_type_is_judged_by_the_ref(world: World) -> None:
+    head = await created(world)
+    ours, theirs = head.filed(7, 1.0), head.filed(8, 1.0)
+    await world.fault("FLT-06", "POST", "/graphql")  # GitHub refuses the second delivery.
+    assert (await world.github().perform(AdvanceClaim(ours))).number == 7
+    assert await world.github().perform(AdvanceClaim(theirs)) is None
+    await world.fault("FLT-05", path="*/git/ref/*", seconds=3600)
+    with pytest.raises(Unsure, match="Something went wrong") as caught:
+        await world.github().perform(AdvanceClaim(theirs))
+    assert not caught.value.stops
+    assert await world.asked("PATCH") == []
+
+
+@pytest.mark.parametrize(
+    ("error", "failure", "reason"),
+    [
+        ({}, Unsure, Reason.OUTCOME_UNKNOWN),
+        ({"type": "INTERNAL"}, Unsure, Reason.OUTCOME_UNKNOWN),
+        ({"type": "FORBIDDEN"}, Rejected, Reason.FORBIDDEN),
+        ({"type": "UNPROCESSABLE"}, Rejected, Reason.CLAIM_REFUSED),
+        ({"type": "RATE_LIMITED"}, GraphQLLimited, Reason.RATE_LIMITED),
+    ],
+)
+@pytest.mark.long
+async def test_refused_move_of_an_unchanged_ref_never_falls_back_to_rest(
+    world, monkeypatch, error, failure, reason
+):
+    def refuse(*_):
+        raise GithubException(400, {"errors": [{"message": "No.", **error}]})
+
+    head = await created(world)
+    monkeypatch.setattr(Requester, "graphql_query", refuse)
+    with pytest.raises(failure) as caught:
+        await world.github().perform(AdvanceClaim(head.released(1.0)))
+    assert (caught.value.reason, caught.value.text) == (reason, "No.")
+    assert await world.asked("PATCH") == []
+
+
+@pytest.mark.long
+async def test_holder_uses_rest_only_until_its_deadline(world: World) -> None:
+    head, held_until = await created(world), world.clock.elapsed() + 600
+    assert await world.github().perform(AdvanceClaim(head.filed(7, 1.0), held_until))
+    assert await world.asked("POST", "/graphql") == []
+    world.clock.ahead = 600
+    assert await world.github().perform(AdvanceClaim(head.filed(8, 1.0), held_until)) is None
+    assert len(await world.asked("PATCH", THE_REF)) == 1
+
+
+@pytest.mark.long
+async def test_holder_whose_request_overlaps_another_has_not_moved_the_claim(world: World) -> None:
+    head = await created(world)
+    world.standin.world.first_repository.moving_refs.add(ref(ROOT))
+    assert await world.github().perform(AdvanceClaim(head.filed(7, 1.0), inf)) is None
+
+
+@pytest.mark.long
+async def test_an_advance_after_the_ref_was_removed_fails(world: World) -> None:
     head = await created(world)
     await remove(world)
     with pytest.raises(Rejected) as caught:
-        await world.github().perform(AdvanceClaim(head.released(1.0)))
+        await world.github().perform(AdvanceClaim(head.filed(7, 1.0), inf))
     assert caught.value.reason is Reason.CLAIM_REFUSED
+    with pytest.raises(Unsure):  # A read that lags would not show the ref either.
+        await world.github().perform(AdvanceClaim(head.released(1.0)))
+    assert await world.github().perform(ReadClaim(SHOP, ROOT)) is None
 
 
 @pytest.mark.long

@@ -6,8 +6,10 @@ from typing import Any
 import pytest
 import trio
 
+from aggregator.github import AdvanceClaim, ReadClaim
 from aggregator.issues.task import Caps
 from aggregator.reason import Reason
+from node.github import claims
 from tests.integration.filing_process import started
 from tests.integration.github_world import SHOP, World, github_world
 from tests.unit.factories import name
@@ -65,6 +67,47 @@ async def test_an_issue_that_no_list_shows_is_found_by_its_number(world: World) 
     assert (await again.file([1]))[0].state == "waiting"
     assert (await again.settle()).reason is Reason.FOUND
     assert len(await world.asked("POST", f"/repos/{SHOP}/issues")) == 1
+
+
+@pytest.mark.parametrize(("move", "issues"), [(claims._swap_ref, 1), (claims._set_ref, 2)])
+@pytest.mark.long
+async def test_two_second_attempts_create_one_issue_unless_rest_moves_the_claim(
+    world, monkeypatch, move, issues
+):
+    """Bob files between Alice's look at the released claim and her move."""
+    await world.fault("STA-01", "POST", "*/issues")
+    await started(world, "carol").file([1])
+    await world.heal()
+    alice, bob = started(world), started(world, "bob")
+    perform = alice.perform
+
+    async def let_bob_go_first(call):
+        if isinstance(call, AdvanceClaim) and call.claim.state == "creating":
+            await bob.file([1])
+        return await perform(call)
+
+    monkeypatch.setattr(claims, "_swap_ref", move)
+    monkeypatch.setattr(alice, "perform", let_bob_go_first)
+    await alice.file([1])
+    assert [issue["state"] for issue in await world.issues()] == ["open"] * issues
+
+
+@pytest.mark.long
+async def test_spent_graphql_quota_delays_only_a_second_attempt(world):
+    process = started(world)
+    await world.fault("RTE-01", "POST", "/graphql", seconds=300, times=99)
+    await world.fault("RTE-02", "POST", "*/issues", seconds=1)
+    await process.file([1])
+    for numbers in ([1], [1, 2, 3, 4]):  # A task that has ended a run would go last in the next one.
+        world.clock.ahead += 2
+        delayed, *others = await process.file(numbers)
+    assert (delayed.group, delayed.reason) == (name(1), Reason.RATE_LIMITED)
+    assert [(each.reason, each.number) for each in others] == [(Reason.CREATED, n) for n in (1, 2, 3)]
+    heads = [await process.perform(ReadClaim(SHOP, each.group)) for each in others]
+    assert [head.number for head in heads] == [1, 2, 3]
+    await world.heal()
+    world.clock.ahead += delayed.again + 1  # The takeover age has not passed yet.
+    assert (await process.file([1]))[0].reason is Reason.CREATED
 
 
 @pytest.mark.long

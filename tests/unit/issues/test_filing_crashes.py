@@ -10,6 +10,7 @@ from aggregator.github import AdvanceClaim, CreateClaim, CreateIssue, Elapsed
 from aggregator.reason import Reason
 from tests.seeds import seeds
 from tests.simulation import checks
+from tests.simulation.github import VirtualGitHub
 from tests.unit.desk import Desk, Event, Killed, Script, github, is_filed
 from tests.unit.factories import name
 
@@ -327,6 +328,48 @@ def interleave(first: int, second: int, claim: int) -> None:
         desk.settle()
         assert is_filed(desk) == 1
     assert alice.github.calls.count("CreateIssue") == 1
+
+
+def take_over_together():
+    """Alice and Bob have waited for an abandoned claim. Bob takes it over just before Alice's request arrives."""
+    alice = creation_lost(1, "request")
+    bob = Desk(alice.github, "bob")
+    bob.see()
+    bob.tick()
+    alice.world.now += 660
+
+    def let_bob_go_first(event):
+        if (
+            isinstance(event.call, AdvanceClaim)
+            and event.call.claim.state == "creating"
+            and not event.after
+        ):
+            assert bob.file().reason is Reason.CREATED
+
+    return alice.file(script=let_bob_go_first)
+
+
+def test_only_the_comparison_keeps_two_processes_from_taking_over_one_claim(monkeypatch):
+    assert take_over_together().reason is Reason.CLAIMED_BY_OTHER
+    monkeypatch.setattr(VirtualGitHub, "_swap_claim", VirtualGitHub._set_claim)
+    with pytest.raises(AssertionError, match="two open issues"):
+        take_over_together()
+
+
+def test_holder_that_records_late_does_not_overwrite_a_newer_claim():
+    alice = one_due()
+    bob = Desk(alice.github, "bob")
+    bob.see()
+
+    def suspended(event):
+        if isinstance(event.call, CreateIssue) and event.after:
+            alice.github.issues[1].deleted = True
+            bob.file()
+            bob.world.now += 660
+            assert bob.file().number == 2
+
+    assert alice.file(script=suspended).number == 2
+    assert is_filed(alice) == is_filed(bob) == 2
 
 
 def test_the_deadline_counts_from_before_the_claim_was_sent() -> None:

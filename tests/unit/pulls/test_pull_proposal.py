@@ -64,6 +64,13 @@ def test_nodes_that_propose_at_the_same_time_make_one_pull_request() -> None:
         assert len(numbers) == 1
 
 
+def test_draft_gets_its_label_while_the_quota_of_graphql_is_spent():
+    desk = PullDesk(PullGitHub())
+    desk.github.claims.limited["graphql"] = desk.world.now + 3600
+    number = desk.settle_pull().number
+    assert desk.github.labels[number] == ("error-aggregator",)
+
+
 def test_a_pull_request_that_a_person_closed_is_not_made_again() -> None:
     desk = PullDesk(PullGitHub())
     number = desk.settle_pull().number

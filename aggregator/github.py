@@ -229,6 +229,19 @@ class LabelRejected(Rejected):
     """GitHub refused a new issue because of one of its labels, such as an archived one."""
 
 
+def needs_sign_on(text: str) -> bool:
+    """Whether these words of GitHub say that the token is not authorised for an organisation's single sign-on."""
+    return "saml enforcement" in text.lower()
+
+
+def is_hidden_pull(failure: Failure) -> bool:
+    """Whether GitHub refused `ReadIssue` because the number is a pull request that the token may not see.
+
+    A token that cannot read any issue gets the same answer. So ask this only after a list of the repository was read.
+    """
+    return failure.reason is Reason.FORBIDDEN and not needs_sign_on(failure.text)
+
+
 class Call(msgspec.Struct, Generic[T], frozen=True):
     """Base of all calls; `T` is the type of the answer."""
 
@@ -316,7 +329,10 @@ class ListIssues(Call[Listed], frozen=True):
 
 
 class HighestNumber(Call[int], frozen=True):
-    """The highest number of an issue or pull request that the list shows; 0 in an empty repository."""
+    """The highest number of an issue or pull request that the list shows; 0 in an empty repository.
+
+    The list omits pull requests if the token may not read them, so much higher numbers may be in use.
+    """
 
     repository: str
 
@@ -334,7 +350,7 @@ class ReadIssue(Call[Issue | None], frozen=True):
     """One issue by number, which does not lag. None: 404. A pull request is returned as an issue with an empty body.
 
     A moved issue is returned with its new repository and number, or raises `Rejected(Reason.TRANSFERRED)` if the token
-    cannot see it there. A deleted one raises `Rejected(Reason.GONE)`.
+    cannot see it there. A deleted one raises `Rejected(Reason.GONE)`. See also `is_hidden_pull`.
     """
 
     repository: str

@@ -111,7 +111,7 @@ def caps_are_respected(github: VirtualGitHub, hour: int, day: int) -> None:
     times = sorted(
         s.issue.created_at
         for n, s in github.issues.items()
-        if n not in github.excused | github.discussions
+        if n not in github.excused | github.discussions | github.hidden_pulls
     )
     for span, most in ((3600, hour), (86_400, day)):
         busiest = max((sum(t <= u < t + span for u in times) for t in times), default=0)

@@ -296,6 +296,7 @@ class Director:
             github.remake()
             return
         github.discuss("somebody")
+        github.open_hidden_pull("somebody")
         of_root = [
             s for s in github.issues.values() if name(number + 1) in s.issue.body and not s.deleted
         ]

@@ -9,7 +9,7 @@ dead, may wait for a lost answer, or may have been this node before a restart. S
 
 1. The claim must stay unchanged for the takeover age. Its holder gives up long before that.
 2. List all newer issues. Then read the numbers that the list lacks, until 20 in a row do not exist. The list may lag,
-   but reads by number do not.
+   but reads by number do not. Pull requests may be hidden from the token; after 100 of them, trust the list.
 3. Take the claim over. Only one process wins, and only from the head that it has waited for.
 4. Create within the deadline.
 
@@ -41,6 +41,7 @@ from aggregator.github import (
     Steps,
     Unsure,
     ask,
+    is_hidden_pull,
     save_decision,
 )
 from aggregator.issues.creating.additions import begin_additions, find_lacking, list_owners
@@ -55,6 +56,8 @@ GONE = frozenset({Reason.GONE, Reason.TRANSFERRED})  # about one number, not abo
 TRIES = 4
 # seconds until then; a read of a ref may lag, and then no head that is read can be advanced
 LATER = 60.0
+# A repository may have thousands of pull requests that the token cannot see, and each would cost a request.
+_MOST_HIDDEN_PULLS = 100
 
 
 def find_or_create(work: Work) -> Steps[Outcome]:
@@ -231,7 +234,7 @@ def recover(work: Work, head: Claim) -> Steps[Outcome]:
 
 def find_newer(task: FilingTask, settings: FilingSettings, head: Claim) -> Steps[OwnIssue | None]:
     """The issue that was created under a claim."""
-    number, missing = head.floor, 0
+    number, missing, hidden = head.floor, 0, 0
     newer = yield from ask(ListNewer(task.repository, number))
     shown = {issue.number: issue for issue in sorted(newer, key=lambda issue: issue.number)}
     # all of them first: a stranger can open 20 discussions, whose numbers are not issues
@@ -239,14 +242,16 @@ def find_newer(task: FilingTask, settings: FilingSettings, head: Claim) -> Steps
         found = read_own_issue(settings, issue, head.login)
         if is_about(task, found):
             return found
-    while missing < settings.missing_in_a_row:
+    while missing < settings.missing_in_a_row and hidden < _MOST_HIDDEN_PULLS:
         number += 1
         missing += 1
         if number not in shown:
             try:
                 issue = yield from ask(ReadIssue(task.repository, number))
             except Rejected as failure:
-                if failure.reason not in GONE:
+                if is_hidden_pull(failure):
+                    hidden += 1
+                elif failure.reason not in GONE:
                     raise  # refused for every number: reading on would never end
             else:
                 if issue is None:

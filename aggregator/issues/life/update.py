@@ -14,7 +14,17 @@ The list of the run is good enough to see that nothing is to be done. Before a w
 
 from msgspec.structs import replace
 
-from aggregator.github import Elapsed, Issue, ReadClaim, ReadIssue, Rejected, Steps, ask, save_decision
+from aggregator.github import (
+    Elapsed,
+    Issue,
+    ReadClaim,
+    ReadIssue,
+    Rejected,
+    Steps,
+    ask,
+    is_hidden_pull,
+    save_decision,
+)
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.life import recurrence
@@ -73,6 +83,8 @@ def is_still_ours(work: Work) -> Steps[bool]:
     try:
         issue = yield from ask(ReadIssue(work.task.repository, work.task.number))
     except Rejected as failure:
+        if is_hidden_pull(failure):
+            return False
         if failure.reason is not Reason.GONE:
             raise
         return True

@@ -10,7 +10,7 @@ from aggregator.github import AdvanceClaim, ReadClaim
 from aggregator.issues.task import Caps
 from aggregator.reason import Reason
 from node.github import claims
-from tests.integration.filing_process import started
+from tests.integration.filing_process import LOGIN, started
 from tests.integration.github_world import SHOP, World, github_world
 from tests.unit.factories import name
 
@@ -108,6 +108,20 @@ async def test_spent_graphql_quota_delays_only_a_second_attempt(world):
     await world.heal()
     world.clock.ahead += delayed.again + 1  # The takeover age has not passed yet.
     assert (await process.file([1]))[0].reason is Reason.CREATED
+
+
+@pytest.mark.long
+async def test_token_that_cannot_see_pull_requests_files_after_a_lost_request(world):
+    await world.control("POST", "/commits", branch="tidy", files={"a.txt": "a"})
+    await world.person("open_pull", head="tidy", login="alice")
+    permissions = {"issues": "write", "contents": "write"}
+    process = started(world)
+    process.github = world.github(
+        await world.token(login=LOGIN, kind="fine-grained", permissions=permissions)
+    )
+    await world.fault("FLT-03", "POST", "*/issues")
+    assert (await process.settle()).number == 2
+    assert [each["status"] for each in await world.asked("GET", "/issues/1")] == [403]
 
 
 @pytest.mark.long

@@ -3,12 +3,14 @@
 | the issue was closed | meaning |
 |---|---|
 | by the filer, because a person resolved the error | fixed |
-| by an app, or with a label such as `stale` | automatic: nobody has decided anything |
+| with a label such as `stale`, or by an app as not planned | automatic: nobody has decided anything |
 | as not planned, by a person with triage access | declined |
 | as a duplicate | that of its original |
 | as a duplicate of an issue that a stranger has closed, or that is gone | fixed |
 | by us as a duplicate, but an operator has split the two errors since | automatic |
 | in any other way | fixed |
+
+An app that closes an issue as completed usually acts for a person: it has merged a fix, or it mirrors another tracker.
 """
 
 from collections.abc import Sequence
@@ -78,7 +80,7 @@ def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
     if is_recorded(recorded, original, at):
         return Standing(issue, recorded)
     # A stranger can reopen and close an own issue again and again, so that it was always closed a moment ago.
-    is_persons = original is not issue and not is_automatic(original)
+    is_persons = original is not issue and not (is_app(original.closed_by) or is_automatic(original))
     if is_persons and not (yield from may_triage(case, original, original.closed_by)):
         original, at = issue, int(issue.closed_at)
         if is_recorded(recorded, original, at):
@@ -192,7 +194,8 @@ def address_of(issue: Issue) -> str:
 
 
 def is_automatic(issue: Issue) -> bool:
-    return not is_duplicate(issue) and (is_app(issue.closed_by) or bool(stale_labels(issue)))
+    is_dropped_by_app = is_app(issue.closed_by) and issue.state_reason != "completed"
+    return not is_duplicate(issue) and (is_dropped_by_app or bool(stale_labels(issue)))
 
 
 def is_app(login: str) -> bool:

@@ -106,8 +106,15 @@ def test_comment_leaves_out_earlier_occurrences_of_the_same_window(desk, looks, 
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("reason", ["completed", "not_planned"])
-@pytest.mark.parametrize(("by", "labels"), [("sweep[bot]", ()), ("maintainer", ("lifecycle/rotten",))])
+@pytest.mark.parametrize(
+    ("reason", "by", "labels"),
+    [
+        ("not_planned", "sweep[bot]", ()),
+        ("completed", "sweep[bot]", ("stale",)),
+        ("completed", "maintainer", ("lifecycle/rotten",)),
+        ("not_planned", "maintainer", ("lifecycle/rotten",)),
+    ],
+)
 def test_automatic_closing_is_undone_by_any_occurrence_and_never_flaps(desk, reason, by, labels):
     desk.github.writers.add(by)
     for _ in range(5):
@@ -118,6 +125,23 @@ def test_automatic_closing_is_undone_by_any_occurrence_and_never_flaps(desk, rea
         assert fails(desk, after=5) is Reason.REOPENED
         assert issue(desk).labels == (OWN_LABEL,)
     assert read_status(issue(desk).body).reopened == 0
+
+
+def test_issue_that_an_app_closes_as_completed_is_fixed(desk):
+    desk.github.close(1, "completed", "merger[bot]")
+    assert fails(desk) is Reason.OLD_RELEASE
+    assert fails(desk, "1.1") is Reason.REOPENED
+    assert read_status(issue(desk).body).reopened == 1
+
+
+def test_duplicate_is_fixed_at_the_time_when_an_app_completes_its_original(desk):
+    original = desk.github.report_by_hand("It breaks", "", "somebody")
+    desk.github.close(1, "duplicate", duplicate_of=original)
+    fails(desk, "1.1")
+    desk.world.now += 2 * WINDOW
+    desk.github.close(original, "completed", "merger[bot]")
+    assert fails(desk, "1.1") is Reason.OLD_RELEASE
+    assert fails(desk, "1.2") is Reason.REOPENED
 
 
 def test_labels_of_stale_bots_are_told_from_similar_ones(desk):

@@ -229,6 +229,11 @@ class LabelRejected(Rejected):
     """GitHub refused a new issue because of one of its labels, such as an archived one."""
 
 
+SIGN_ON = (
+    "log in again with `gh auth login`, or authorise the token for the organisation's single sign-on"
+)
+
+
 def needs_sign_on(text: str) -> bool:
     """Whether these words of GitHub say that the token is not authorised for an organisation's single sign-on."""
     return "saml enforcement" in text.lower()

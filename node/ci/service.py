@@ -20,7 +20,7 @@ from aggregator.ci.states.health import describe_fall
 from aggregator.ci.states.shared import SEVERITY
 from aggregator.ci.watching.watch import Watch, slowdown
 from aggregator.counts.facets import Facet
-from aggregator.github import Failure
+from aggregator.github import SIGN_ON, Failure, needs_sign_on
 from aggregator.notify.events import WORKFLOW, Event, with_facets
 from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
@@ -143,11 +143,7 @@ class CiService:
             await self._issues.performer.run(github, watch.poll(scope_of(self._context.settings.config)))
             self.troubles.pop(watch.repository, None)
         except Failure as failure:
-            lacks = failure.reason is Reason.FORBIDDEN
-            self._complain(
-                watch.repository,
-                "the token needs the permission Actions: read" if lacks else str(failure),
-            )
+            self._complain(watch.repository, _explain_failure(failure))
         for key, summary in watch.tracker.summaries.items():
             if summary.falling and not is_first and not (key in before and before[key].falling):
                 self._report_fall(watch.repository, summary)
@@ -197,3 +193,11 @@ class CiService:
         if repository not in self.troubles:
             log.warning("cannot watch the workflows", repository=repository, reason=trouble)
         self.troubles[repository] = trouble
+
+
+def _explain_failure(failure: Failure) -> str:
+    if needs_sign_on(failure.text):
+        return f"GitHub refuses the token; {SIGN_ON}"
+    if failure.reason is Reason.FORBIDDEN:
+        return "the token needs the permission Actions: read"
+    return str(failure)

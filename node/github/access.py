@@ -1,18 +1,19 @@
 """GitHub as this node can use it: its token, its requests, and the repositories in which it can file.
 
-The node looks for the token at the start, at each reload, and while GitHub refuses it. A new token counts for
-everything that begins from then on. A run of filing that is under way ends with the old token, because its claims name
-that login. If the token is the same, the node keeps obeying the rate limits that GitHub has named.
+The node looks for the token at the start, at each reload, and while GitHub refuses it or denies it a whole repository.
+A new token counts for everything that begins from then on. A run of filing that is under way ends with the old token,
+because its claims name that login. If the token is the same, the node keeps obeying the rate limits that GitHub has
+named.
 
 A node does not ask GitHub in advance whether it may file. If a run fails because of the token or the repository, the
 node stands back for a while, so that the next candidate files.
 """
 
-from collections.abc import Callable, Collection, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Collection, Generator, Iterable
+from contextlib import contextmanager, suppress
 from email.utils import parsedate_to_datetime
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 from urllib.parse import quote, urlsplit
 
 import msgspec
@@ -20,7 +21,7 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.github import Call, Failure, NotSent, OldFile, Rejected
+from aggregator.github import Call, Failure, NotSent, OldFile, Rejected, needs_sign_on
 from aggregator.issues.creating.election import Troubles
 from aggregator.issues.creating.refusals import Refusals
 from aggregator.issues.task import Outcome
@@ -30,7 +31,7 @@ from node.config import Config, ConfigError
 from node.config.live import LiveSettings
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
-from node.github.handlers import CLAIMED, HANDLERS, OPTIONAL, POLLS, SLOW_POLLS
+from node.github.handlers import CLAIMED, HANDLERS, OPTIONAL, POLLS, SLOW_POLLS, WHOLE_REPOSITORY
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session
 from node.github.token import App, GitHubToken, TokenError, TokenKind, find_token
 
@@ -39,6 +40,7 @@ log = structlog.get_logger("github")
 T = TypeVar("T")
 
 RENEWAL_SECONDS = 60.0  # While GitHub refuses the token, the node looks for a new one this often.
+_DENIALS = (Reason.FORBIDDEN, Reason.REPOSITORY_MISSING)  # Another token may not get these answers.
 
 # An address below the repository that needs the permission to write.
 # GitHub checks this permission only for a valid request. No commit refers to the tree, so nobody sees it.
@@ -70,6 +72,9 @@ class GitHub(Session):
         with_lanes: bool = False,
     ) -> None:
         super().__init__(client, clock, public)
+        self.denied = set[
+            str
+        ]()  # GitHub last answered 403 or 404 for these repositories, in lower case.
         self._runs, self._polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
         optional = self.open_lane() if with_lanes else self
         self._lane_of: dict[type[Call[Any]], Session] = {
@@ -80,6 +85,22 @@ class GitHub(Session):
 
     async def perform(self, call: Call[T]) -> T:
         """Carry out one request. Raises NotSent, Unsure and Rejected, as the request says, and nothing else."""
+        if not isinstance(call, WHOLE_REPOSITORY):
+            return await self._perform(call)
+        with self._noting_denial(call.repository):
+            return await self._perform(cast("Call[T]", call))
+
+    @contextmanager
+    def _noting_denial(self, repository: str) -> Generator[None]:
+        try:
+            yield
+        except Rejected as failure:
+            if failure.reason in _DENIALS:
+                self.denied.add(repository.lower())
+            raise
+        self.denied.discard(repository.lower())
+
+    async def _perform(self, call: Call[T]) -> T:
         kind = type(call)
         lane = self._lane_of.get(kind, self)
         try:
@@ -131,7 +152,8 @@ class GitHub(Session):
 
     async def facts(self, repository: str, age: float = FACTS_AGE) -> RepositoryFacts:
         """The properties of a repository, at most `age` seconds old."""
-        return RepositoryFacts.read(await self.readable(repository, age))
+        with self._noting_denial(repository):
+            return RepositoryFacts.read(await self.readable(repository, age))
 
     async def lacks(self, name: str, permission: str) -> Reason | None:
         """Why the token cannot do what needs this permission; None: it can.
@@ -150,6 +172,8 @@ class GitHub(Session):
                     "probe", lambda g: send(g, "POST", url, BODIES.get(permission, {}))
                 )
         except Rejected as refused:
+            if needs_sign_on(refused.text):
+                raise
             if refused.reason is Reason.REPOSITORY_MISSING:
                 return Reason.FORBIDDEN
             if refused.reason in (Reason.CLAIM_REFUSED, Reason.FORBIDDEN):
@@ -238,12 +262,11 @@ class GitHubAccess:
         return self._use_token(token)
 
     async def renew_token(self) -> bool:
-        """If GitHub has refused the token, look for a new one. Returns whether a new token is used from now on.
+        """After a 401, or a 403 or 404 for a whole repository, look for a new token. Returns whether one is used now.
 
         The refused token stays if there is no other, so that the node keeps looking while somebody replaces it.
         """
-        is_refused = self._client is not None and self._client.is_refused
-        if not is_refused or self._clock.elapsed() < self._next_renewal:
+        if not self._needs_new_token() or self._clock.elapsed() < self._next_renewal:
             return False
         self._next_renewal = self._clock.elapsed() + RENEWAL_SECONDS
         async with self._reloading:
@@ -258,6 +281,15 @@ class GitHubAccess:
             self.troubles.clear()
         log.info("found a new GitHub token", source=self.token_source)
         return True
+
+    def _needs_new_token(self) -> bool:
+        if self._client is None or self.github is None:
+            return False
+        if self._client.is_refused:
+            return True
+        # A token that may read a repository fails only when a run writes there.
+        unwritable = {name for name, reason in self.troubles.known.items() if reason in _DENIALS}
+        return not (self.github.denied | unwritable).isdisjoint(self.settings.repositories)
 
     def _use_token(self, token: GitHubToken | None) -> bool:
         """Returns whether the client was replaced."""

@@ -44,7 +44,7 @@ NEVER_LEFT = (
     requests.exceptions.InvalidSchema,
 )
 # in a 403 that is not about one issue
-ABOUT_TOKEN = ("resource not accessible", "must have", "archived")
+ABOUT_TOKEN = ("resource not accessible", "must have", "archived", "saml enforcement")
 LIMITS = (
     "rate limit",
     "please retry your request again later",

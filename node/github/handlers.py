@@ -81,6 +81,8 @@ SLOW_POLLS: list[type[Call[Any]]] = [
 ]
 # Filing gives up on these if they are slow. They have their own lane, so that it can go on at once.
 OPTIONAL = frozenset({ReadObjects, ReadBlame, CompareCommits})
+# A 403 or 404 for one of these lists concerns the whole repository, and not one issue.
+WHOLE_REPOSITORY = (ListIssues, ListChangedIssues, ListRuns)
 # Their claims leave no time for a second try.
 CLAIMED = [
     CreateIssue,

@@ -17,7 +17,17 @@ from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.logs.failures import describe_run, read_attempt, read_log
 from aggregator.ci.runs import RED, Run
 from aggregator.ci.watching.tags import Tags
-from aggregator.github import Call, Compute, Elapsed, Failure, ReadSample, SaveDecision, SaveFact
+from aggregator.github import (
+    SIGN_ON,
+    Call,
+    Compute,
+    Elapsed,
+    Failure,
+    ReadSample,
+    SaveDecision,
+    SaveFact,
+    needs_sign_on,
+)
 from aggregator.issues.task import FilingSettings, Outcome
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
@@ -221,4 +231,6 @@ def with_run(
         return trio.run(start)
     except Failure as failure:
         remedy = PERMISSIONS if failure.reason is Reason.FORBIDDEN else elsewhere
+        if needs_sign_on(failure.text):
+            remedy = f"To fix it, {SIGN_ON}"
         raise Problem(f"{failure}. {remedy}" if remedy else str(failure)) from None

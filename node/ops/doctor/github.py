@@ -1,6 +1,6 @@
 """The token, its permissions, and the repositories that get issues."""
 
-from aggregator.github import Failure
+from aggregator.github import SIGN_ON, Failure, needs_sign_on
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
 from node.api.schemas.status import Finding
@@ -169,6 +169,9 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
         case Reason.REPOSITORY_MISSING:
             remedy = f"check the name, or give the token access to it at {page_of_tokens(case)}"
             return problem(check, "does not exist, or the token cannot see it", remedy, name)
+        case Reason.FORBIDDEN if needs_sign_on(failure.text):
+            found = "its organisation requires single sign-on (SAML), which the token lacks"
+            return problem(check, found, f"{SIGN_ON} at {page_of_tokens(case)}", name)
         case Reason.FORBIDDEN:
             return problem(
                 check, str(failure), f"grant the permission to the token at {page_of_tokens(case)}", name

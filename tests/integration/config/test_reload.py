@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import structlog
 
-from aggregator.github import CreateIssue, Rejected
+from aggregator.github import AddComment, CreateIssue, ListIssues, ReadIssue, Rejected
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from node.clock import SystemClock
@@ -83,6 +83,54 @@ async def test_a_refused_token_is_read_again_at_most_once_a_minute(tmp_path: Pat
             clock.ahead += 60
             assert await access.renew_token()
             assert await access.check_token() is None
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("status", [403, 404])
+async def test_token_is_read_again_while_a_whole_repository_is_denied(tmp_path, status):
+    async with github_world() as world:
+        place, clock = Place(tmp_path, world), LaterClock()
+        old = await world.token(login="fleet-bot" if status == 403 else "stranger", kind="oauth")
+        await world.fault("SSO", token=old)
+        place.token.write_text(old)
+        async with access_of(place, clock) as access:
+            with pytest.raises(Rejected, match=str(status)):
+                await access.github.perform(ListIssues(SHOP))
+            assert not access.github.client.is_refused  # That would raise the alarm of a 401.
+            assert not await access.renew_token()
+            place.token.write_text(world.standin.token)
+            assert not await access.renew_token()
+            clock.ahead += 60
+            assert await access.renew_token()
+            assert (await access.github.perform(ListIssues(SHOP))).issues == ()
+
+
+@pytest.mark.long
+async def test_token_is_read_again_after_a_refused_run_but_not_after_one_refused_number(tmp_path):
+    async with github_world() as world:
+        await world.control("POST", "/commits", branch="tidy", files={"a.txt": "a"})
+        await world.person("open_pull", head="tidy", login="alice")
+        place = Place(tmp_path, world)
+        place.token.write_text(await world.token(kind="fine-grained", permissions={"issues": "write"}))
+        async with access_of(place) as access:
+            place.token.write_text(world.standin.token)
+            with pytest.raises(Rejected, match="403"):
+                await access.github.perform(ReadIssue(SHOP, 1))
+            assert not await access.renew_token()
+            access.learn((Outcome("s1-a", SHOP, "refused", Reason.FORBIDDEN),))
+            assert await access.renew_token()
+            assert access.candidates() == [SHOP]
+
+
+@pytest.mark.long
+async def test_single_sign_on_that_expires_is_not_mistaken_for_a_locked_issue():
+    async with github_world() as world:
+        github = world.github()
+        await github.perform(CreateIssue(SHOP, "It broke", "", ()))
+        await world.fault("SSO", token=world.standin.token)
+        with pytest.raises(Rejected, match="SAML") as caught:
+            await github.perform(AddComment(SHOP, 1, "Again."))
+        assert caught.value.reason is Reason.FORBIDDEN
 
 
 @pytest.mark.long

@@ -46,7 +46,7 @@ from node.api.schemas.occurrences import OccurrenceFilter, OccurrenceList
 from node.api.schemas.patterns import MatchRequest, PatternMerge, PatternRequest, PatternRow
 from node.api.schemas.releases import ReleaseFilter, ReleaseList, ReleaseVerdict
 from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
-from node.api.schemas.status import ChatTest, Finding, Notified, Reloaded, Status
+from node.api.schemas.status import ChatTest, Finding, Notified, Reloaded, RepositoryCheck, Status
 from node.ci.schemas import CiHealth
 from node.pulls.schemas import PullRow
 
@@ -287,6 +287,9 @@ class Client:
     def doctor(self, *, offline: bool) -> list[Finding]:
         path = "doctor?offline=1" if offline else "doctor"
         return self._ask("POST", path, list[Finding], seconds=DOCTOR_SECONDS)
+
+    def check_repository(self, name: str) -> list[Finding]:
+        return self._ask("POST", "doctor/repository", list[Finding], RepositoryCheck(name))
 
     def try_models(self) -> list[Finding]:
         return self._ask("POST", "model", list[Finding], seconds=MODEL_SECONDS)

@@ -40,7 +40,7 @@ from node.api.schemas.erase import Erased, EraseRequest
 from node.api.schemas.fleet import Ban, Banned, FleetSetting, Rotate, Rotated, SettingChange
 from node.api.schemas.issues import Panic, Summary
 from node.api.schemas.jobs import JobRemoval, JobRow
-from node.api.schemas.status import Finding, Reloaded
+from node.api.schemas.status import Finding, Reloaded, RepositoryCheck
 from node.api.services import Services
 from node.api.triage.deeds import local_deed
 from node.api.triage.erase import erase
@@ -52,13 +52,19 @@ from node.config.live import needs_restart
 
 ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset", *RESOLVING)
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
+ExamineRepository = Callable[[str], Awaitable[list[Finding]]]
 
 
 class Commands:
-    """`examine` runs the checks of `doctor`. It gets the names of all services, and whether to stay offline."""
+    """`examine` runs the checks of `doctor`. It gets the names of all services, and whether to stay offline.
 
-    def __init__(self, services: Services, examine: Examine) -> None:
-        self._services, self._examine = services, examine
+    `examine_repository` runs only the checks of one repository.
+    """
+
+    def __init__(
+        self, services: Services, examine: Examine, examine_repository: ExamineRepository | None = None
+    ) -> None:
+        self._services, self._examine, self._examine_repository = services, examine, examine_repository
         self._errors, self._state = ErrorIndex(services), services.known.shared
         self.patterns = PatternCommands(services)
         self.rules = RuleCommands(services)
@@ -190,6 +196,11 @@ class Commands:
         ledger = self._services.known.ledger
         services = ledger.services(ledger.signatures())
         return await self._examine(sorted(services), offline)
+
+    async def check_repository(self, request: RepositoryCheck) -> list[Finding]:
+        if self._examine_repository is None:
+            raise BadRequestError("this node cannot check a repository")
+        return await self._examine_repository(request.repository)
 
     async def test_notifications(self, chat: str = "") -> None:
         """Returns when the test has arrived, or the node has given up."""

@@ -42,7 +42,7 @@ from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import MatchRequest, PatternRequest
 from node.api.schemas.releases import ReleaseFilter
 from node.api.schemas.rules import RuleRemoval, RuleRequest
-from node.api.schemas.status import ChatTest
+from node.api.schemas.status import ChatTest, RepositoryCheck
 from node.clock import run_in_slices
 from node.config import SetupError
 from node.store import StoreError
@@ -176,6 +176,7 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("POST", "keys"): _with_body(Rotate, commands.rotate_key),
         ("POST", "reload"): lambda _: commands.reload(),
         ("POST", "doctor"): lambda request: commands.doctor(bool(request.query_params.get("offline"))),
+        ("POST", "doctor/repository"): _with_body(RepositoryCheck, commands.check_repository),
         ("POST", "model"): lambda _: queries.try_models(),
     }
     about_errors = {

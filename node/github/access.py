@@ -167,10 +167,8 @@ class GitHub(Session):
         try:
             if permission.endswith("read"):
                 await self.client.read(lambda g: get(g, url))
-            else:
-                await self.client.write(
-                    "probe", lambda g: send(g, "POST", url, BODIES.get(permission, {}))
-                )
+            else:  # It changes nothing, so a caller with a deadline may abandon it like a read.
+                await self.client.read(lambda g: send(g, "POST", url, BODIES.get(permission, {})))
         except Rejected as refused:
             if needs_sign_on(refused.text):
                 raise

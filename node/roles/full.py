@@ -37,7 +37,7 @@ from node.notify import Notifier
 from node.notify.news import NewsWatcher
 from node.notify.troubles import TroubleWatch
 from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
-from node.ops.doctor.running import examine_node
+from node.ops.doctor.running import examine_node, examine_repository
 from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
 from node.pulls.categories import OwnCategories, log_problem
@@ -304,7 +304,11 @@ async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -
     """Answer questions, and take in errors from programs, SDKs and CI."""
     services, settings = parts.services, parts.services.context.settings
     metrics = Metrics(services)
-    commands = Commands(services, partial(examine_node, services, parts.paths))
+    commands = Commands(
+        services,
+        partial(examine_node, services, parts.paths),
+        partial(examine_repository, services, parts.paths),
+    )
     control = control_application(parts.queries, commands, metrics)
     await serve_control(nursery, settings, parts.paths, passed, control, metrics)
     await nursery.start(services.ingest.run, passed, parts.pulls.may_fix)

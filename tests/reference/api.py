@@ -61,6 +61,7 @@ PURPOSES = {
     "POST /v1/keys": "Replaces the network key.",
     "POST /v1/reload": "Reloads the settings and the GitHub token.",
     "POST /v1/doctor": "Runs the checks of `doctor`.",
+    "POST /v1/doctor/repository": "Checks whether the node's token can create issues in one repository.",
     "POST /v1/model": "Asks each model of the [coding agent](agent.md) for one tool call, which may cost money.",
     "GET /metrics": "All [metrics](metrics.md), in the Prometheus format.",
 }

@@ -127,6 +127,10 @@ class Notified(msgspec.Struct, frozen=True, kw_only=True):
     trouble: str = ""  # why the webhook cannot be used
 
 
+class RepositoryCheck(msgspec.Struct, frozen=True):
+    repository: str  # owner/name
+
+
 class Reloaded(msgspec.Struct, frozen=True):
     """The settings that changed."""
 

@@ -6,7 +6,6 @@ from functools import partial
 from typing import Any, TypeVar
 
 import msgspec
-import structlog
 import trio
 from msgspec.structs import replace
 
@@ -37,11 +36,11 @@ from node.ci.cli.address import host_of, read_address
 from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled
 from node.ci.settings import scope_of
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
+from node.cli.github_access import find_access
 from node.cli.settings.fleet_settings import in_force, read_fleet
-from node.clock import SystemClock
 from node.config import Config
-from node.config.live import LiveSettings, issue_address, settings_of
-from node.github.access import GitHub, GitHubAccess
+from node.config.live import issue_address, settings_of
+from node.github.access import GitHub
 from node.tasks.perform import draw_nonce, drive
 
 T = TypeVar("T")
@@ -186,9 +185,7 @@ def analyze_run(
 
 async def connect(cli: Cli) -> GitHub:
     """Raises `Problem` without a token."""
-    structlog.configure(logger_factory=structlog.ReturnLoggerFactory())  # the answer names every problem
-    access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
-    await access.find_token()
+    access = await find_access(cli)
     if access.github is None:
         raise Problem(
             access.token_trouble or "no GitHub token was found: set GITHUB_TOKEN, or run `gh auth login`"

@@ -9,16 +9,14 @@ from contextlib import closing, suppress
 from typing import TextIO
 
 import msgspec
-import structlog
 import trio
 
 from aggregator import __version__
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
+from node.cli.github_access import find_access
 from node.cli.tables import paint, safe
-from node.clock import SystemClock
-from node.config.live import LiveSettings
 from node.config.typed import clean_repository
-from node.github.access import GitHub, GitHubAccess
+from node.github.access import GitHub
 from node.github.repository import NAME
 from node.github.transcript import Exchange
 from node.ops.live.run import LiveCheck, StepResult
@@ -80,9 +78,7 @@ def doctor_live(cli: Cli, repository: str | None, *, yes: bool, offline: bool) -
 
 async def connect(cli: Cli, name: str) -> GitHub:
     """Makes no request. The repository may be public, because the check writes nothing about any error."""
-    structlog.configure(logger_factory=structlog.ReturnLoggerFactory())  # the answer names every problem
-    access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
-    await access.find_token()
+    access = await find_access(cli)
     if access.github is None:
         raise Problem(
             access.token_trouble or "no GitHub token was found: set GITHUB_TOKEN, or run `gh auth login`"

@@ -26,6 +26,7 @@ from node.cli.settings.fleet_settings import (
     offer_repository,
     read_fleet,
 )
+from node.cli.settings.repository_check import warn_of_obstacles
 from node.cli.tables import literal, safe, table
 from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values
@@ -218,6 +219,11 @@ def enable(
     if not github_token and not has_token(cli):
         changed.warnings.append(NO_TOKEN)
     lines: list[str] = []
+    if github_repo:
+        obstacles = warn_of_obstacles(cli, changed.values[REPOSITORY])
+        changed.warnings.extend(obstacles)
+        if not obstacles:
+            lines.append(f"The token has the permissions for issues in {changed.values[REPOSITORY]}.")
     if github_repo and (shared := offer_repository(cli, changed.values[REPOSITORY])):
         if shared.lower() == changed.values[REPOSITORY].lower():
             lines.append("The whole fleet uses this repository.")

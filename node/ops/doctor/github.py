@@ -9,7 +9,7 @@ from node.config.live import policy_of, watched_by
 from node.github.access import GitHub
 from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
-from node.ops.doctor.case import Case, ok, problem, unknown
+from node.ops.doctor.case import UNKNOWN, Case, ok, problem, unknown
 
 LOG_IN = (
     "run `gh auth login` under the node's Unix account, set GITHUB_TOKEN in the node's environment, or, under "
@@ -76,14 +76,28 @@ async def check_repositories(case: Case) -> list[Finding]:
         ]
     found: list[Finding] = []
     for name in case.config.github.repositories:
-        try:
-            facts = await case.github.facts(name, 0.0)  # age 0: the user may just have repaired it
-            standing = check_repository(facts, name, case)
-            found.append(standing)
-            if not standing.mend:
-                found += await check_permissions(case.github, facts, name, case)
-        except Failure as failure:
-            found.append(explain(failure, "repository", name, case))
+        found += await _examine_repository(case.github, name, case)
+    return found
+
+
+async def check_for_issues(case: Case, name: str) -> list[Finding]:
+    """The checks of one repository, without optional permissions. An `unknown` finding is a check that was not made."""
+    if case.github is None:
+        return [unknown("token", case.token_trouble or Reason.NO_TOKEN.value)]
+    found = await _examine_repository(case.github, name, case)
+    return [each for each in found if each.state != UNKNOWN or not each.found.startswith(tuple(HELPFUL))]
+
+
+async def _examine_repository(github: GitHub, name: str, case: Case) -> list[Finding]:
+    found: list[Finding] = []
+    try:
+        facts = await github.facts(name, 0.0)  # age 0: the user may just have repaired it
+        standing = check_repository(facts, name, case)
+        found.append(standing)
+        if not standing.mend:
+            found += await check_permissions(github, facts, name, case)
+    except Failure as failure:
+        found.append(explain(failure, "repository", name, case))
     return found
 
 

@@ -11,6 +11,7 @@ from node.config import Places
 from node.ops import doctor
 from node.ops.doctor.chats import check_chats
 from node.ops.doctor.filing import check_filing
+from node.ops.doctor.github import check_for_issues
 from node.ops.doctor.roles import advise_light, check_second_node
 
 
@@ -54,3 +55,8 @@ async def examine_node(
     found += check_chats(services.notifier.directory(), services.known.shared)
     found += await check_filing(services, offline)
     return found + find_join_problems(services.joiner) + find_setting_problems(services)
+
+
+async def examine_repository(services: Services, paths: Places, name: str) -> list[Finding]:
+    """The findings of `aggregator enable --github-repo`, with this node's token."""
+    return await check_for_issues(doctor.make_case(services.issues.github, paths, offline=False), name)

@@ -43,6 +43,19 @@ x Build failed in 412ms
 error during build:
 [vite]: Rollup failed to resolve import "dayjs" from "/home/runner/work/app/app/src/cart.ts".
     at viteWarn (file:///home/runner/work/app/app/node_modules/vite/dist/node/chunks/dep.js:65:17)"""
+NEW_PACKAGE = """\
+===== FAILURES =====
+_____ test_reply _____
+tests/test_chat.py:9: in test_reply
+    reply("hello")
+shop/chat.py:4: in reply
+    return openai.ChatCompletion.create(text)
+E   AttributeError: module 'openai' has no attribute 'ChatCompletion'
+===== short test summary info =====
+FAILED tests/test_chat.py::test_reply - AttributeError: module 'openai' has no attribute 'ChatCompletion'
+===== 1 failed in 0.12s ====="""
+PACKAGES = ("openai", *(f"plugin{number}" for number in range(11)))  # An issue names only ten.
+CHANGED_PACKAGES = "changed packages"  # Fixtures have this story since 79bb508.
 TIMED_OUT = "The job has exceeded the maximum execution time of 10m0s"
 SEVERAL = {
     "test_cart": "assert 3 == 4",
@@ -61,6 +74,7 @@ class Story(NamedTuple):
     annotation: str = ""
     workflows: tuple[str, ...] = ("ci",)
     has_node: bool = True
+    packages: tuple[str, ...] = ()  # A green run installs their version 1.0, and a red run 2.0.
 
 
 def _without_first(tests: dict[str, str]) -> str:
@@ -103,6 +117,7 @@ STORIES = {
     "ci report of one test": Story(has_node=False),
     "ci report of several tests": Story(output=print_pytest(SEVERAL), has_node=False),
     "ci report of a Docker build": Story("docker build .", DOCKER_SCRIPT, has_node=False),
+    CHANGED_PACKAGES: Story(output=NEW_PACKAGE, packages=PACKAGES),
 }
 
 
@@ -155,11 +170,18 @@ class Project:
 
     def _make_job(self, is_red: bool, at: int, output: str) -> PlannedJob:
         command, note = self.story.command, self.story.annotation
+        setup = self._install_packages("2.0" if is_red else "1.0")
         if not is_red:
-            return PlannedJob("build", "success", at, at + 300, (PlannedStep(command),))
+            return PlannedJob("build", "success", at, at + 300, (*setup, PlannedStep(command)))
         conclusion = "cancelled" if note == TIMED_OUT else "failure"
-        steps = () if note == UNPAID else (PlannedStep(command, conclusion, output),)
+        steps = () if note == UNPAID else (*setup, PlannedStep(command, conclusion, output))
         return PlannedJob("build", conclusion, at, at + 605, steps, (note,) if note else ())
+
+    def _install_packages(self, version: str) -> list[PlannedStep]:
+        if not self.story.packages:
+            return []
+        installed = " ".join(f"{name}-{version}" for name in self.story.packages)
+        return [PlannedStep("pip install .", output=f"Successfully installed {installed}")]
 
 
 def record(story: Story) -> Recorded:

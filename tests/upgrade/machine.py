@@ -51,8 +51,8 @@ class Machine:
     def __init__(self, directory, hub, port, *, files=False, checkout=None, skew=0.0):
         self.directory, self.state, self.skew = directory, directory / "state", skew
         self.address = f"/ip4/127.0.0.1/tcp/{port}"
-        self._python = checkout / ".venv/bin/python" if checkout else sys.executable
-        self._environment = environment_in(directory) | {
+        self.interpreter = checkout / ".venv/bin/python" if checkout else sys.executable
+        self.environment = environment_in(directory) | {
             "PYTHONPATH": str(checkout or ROOT),
             "GITHUB_TOKEN": hub.token,
             "AGGREGATOR_SOCKET": f"{directory}/ingest.sock",
@@ -67,9 +67,9 @@ class Machine:
 
     def __enter__(self):
         with (self.directory / "log").open("w") as log:
-            command = [self._python, "-c", NODE, str(self.skew)]
+            command = [self.interpreter, "-c", NODE, str(self.skew)]
             self._process = subprocess.Popen(
-                command, cwd=self.directory, env=self._environment, stderr=log
+                command, cwd=self.directory, env=self.environment, stderr=log
             )
         try:
             self.wait(lambda: "node started" in self.log() or self._process.poll() is not None, "start")
@@ -89,11 +89,11 @@ class Machine:
     def wait(self, look, what):
         return eventually(look, what, shown=self.log)
 
-    def python(self, *arguments, given=""):
+    def python(self, *arguments, given="", wrapper=()):
         done = subprocess.run(
-            [self._python, *arguments],
+            [*wrapper, self.interpreter, *arguments],
             cwd=self.directory,
-            env=self._environment,
+            env=self.environment,
             input=given,
             capture_output=True,
             text=True,

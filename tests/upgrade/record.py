@@ -1,6 +1,6 @@
 """Lets a release write its fixture: `python -m tests.upgrade.record CHECKOUT`, after `make setup` in that checkout.
 
-The machine needs bubblewrap, because the release checks a fix in its sandbox.
+The machine needs bubblewrap, because the release checks a fix in its sandbox, and because `programs.py` uses it.
 
 Three machines form a fleet on loopback, count errors and file them on the GitHub stand-in. Their operator replaces
 keys, bans the third machine and makes decisions. The archive has the files of the first two machines, and of a light
@@ -28,7 +28,15 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
-from tests.upgrade.stored import BEFORE_0_3, BEFORE_0_4, BEFORE_0_9, BEFORE_0_13, FIRST_RELEASES
+from tests.upgrade.programs import BOOT, LOGS_EXCEPTION, LOGS_MESSAGE, isolate, run_program
+from tests.upgrade.stored import (
+    BEFORE_0_3,
+    BEFORE_0_4,
+    BEFORE_0_9,
+    BEFORE_0_13,
+    BEFORE_0_18,
+    FIRST_RELEASES,
+)
 
 
 def sign_group(record):
@@ -67,6 +75,13 @@ import aggregator
 aggregator.install(service="worker", socket=spool + "/none.sock", spool=spool)
 os.chdir("/")
 aggregator.report("the queue is stuck", count=2)
+"""
+# A node leaves a `.taken` file if it is killed after it has renamed a spool that grew while it was reading.
+TAKE = """
+import pathlib, sys
+from node.ingest.spool import _remove_unless_changed
+path = pathlib.Path(sys.argv[1])
+assert _remove_unless_changed(path, path.parent.stat())
 """
 
 
@@ -220,6 +235,62 @@ def use_features_of_0_13(first, worker):
         return worker.ask("machine")["faults"]
 
 
+def use_features_of_0_18(first, worker, stack):
+    """Programs announce their releases, and a dependency logs errors on another host.
+
+    Release 2.1 of `checkout` replaces release 2.0, and runs until `stack` closes, so it outlasts the node.
+    """
+
+    def wait_state(release, state):
+        def has_state():
+            return (release, state) in {(row["name"], row["state"]) for row in read_releases(first)}
+
+        first.wait(has_state, f"the state {state} of release {release}")
+
+    with run_program(first, "checkout", "2.0"):
+        wait_state("2.0", "running")
+    wait_state("2.0", "stopped")
+    stack.enter_context(run_program(first, "checkout", "2.1"))
+    wait_state("2.1", "running")
+    with worker, run_program(worker, "indexer", "3.0"):
+        wait_state("3.0", "running")
+    wait_state("3.0", "stopped")
+    courier = LOGS_MESSAGE + LOGS_EXCEPTION.format("OSError")
+    with run_program(first, "lab-parcels", "4.0", courier=courier, boot=BOOT):
+        first.wait(lambda: len(read_logged(first, "lab-parcels")) == 2, "the errors of the dependency")
+
+
+def fill_spool_of_0_18(machine):
+    """While no node runs, programs leave `.run` files, a probe, and a record in a `.taken` file."""
+    spool = machine.directory / "spool"
+    with run_program(machine, "mailer", "5.0"):
+        pass
+    with run_program(machine, "lab-labels", "6.0", courier=LOGS_EXCEPTION.format("EOFError"), boot=BOOT):
+        machine.wait(lambda: any(spool.glob("*.check-in")), "the probe")
+    (path,) = spool.glob("*.spool")
+    machine.python("-c", TAKE, path)
+
+
+def read_releases(machine):
+    rows = machine.ask("releases")["releases"]
+    return [row for row in rows if row["service"] in ("checkout", "indexer")]
+
+
+def read_logged(machine, service):
+    """Return the records and occurrences of each error of this service, once the node has stored both."""
+    names = [row["signature"] for row in machine.ask("errors") if service in row["services"]]
+    details = {name: machine.ask(f"errors/{name}") for name in names}
+    return {
+        name: {
+            "records": each["records"],
+            "occurrences": each["occurrences"]["rows"],
+            "hosts": each["occurrences"]["hosts"],
+        }
+        for name, each in details.items()
+        if each["records"] and each["occurrences"]["hosts"]
+    }
+
+
 def read_records(machine):
     names = map(sign_group, (HANG, *TRAINING_ERRORS.values()))
     return {name: machine.ask(f"errors/{name}")["records"] for name in names}
@@ -257,7 +328,6 @@ def describe(machine, shop):
         audit = db.execute("SELECT action, subject, detail FROM audit ORDER BY id").fetchall()
     issues = sorted(shop.github.get("issues?state=all").json(), key=lambda each: each["number"])
     return {
-        "now": time.time(),
         "details": details,
         "audit": audit,
         "issues": [
@@ -291,6 +361,10 @@ def record(checkout, stack):
     with first:
         banned = join(first, third, release)
         first.cli("rotate-key", "--fleet" if release == "f80939c" else "--now")
+        if (
+            release not in BEFORE_0_18
+        ):  # The node switches up to a second after the command has returned.
+            first.wait(lambda: "new network key in use" in first.log(), "the new network key")
         join(first, second, release)
         with second:
             first.ask("bans", subject=banned)
@@ -303,6 +377,8 @@ def record(checkout, stack):
                 use_features_of_0_4(first)
             if release not in BEFORE_0_13:
                 own_faults = use_features_of_0_13(first, worker)
+            if release not in BEFORE_0_18:
+                use_features_of_0_18(first, worker, stack)
             first.report(ERRORS["waiting"] | {"count": 3})
             first.wait(lambda: first.counts() == second.counts(), "equal counts")
             second.wait((second.state / "addresses.json").exists, "the address book")
@@ -321,13 +397,18 @@ def record(checkout, stack):
                     "own_faults": own_faults,
                     "records": read_records(first),
                 }
+            if release not in BEFORE_0_18:
+                shown |= {"releases": read_releases(first), "logged": read_logged(first, "lab-parcels")}
     if release not in BEFORE_0_4:
         first.cli("backup", "backup")
     if release not in FIRST_RELEASES:
         shown["decisions"] = msgspec.to_builtins(read_decisions(first))
     if release not in BEFORE_0_9:
         shown["months"] = read_months(first)
-    first.python("-c", SPOOL)
+    if release not in BEFORE_0_18:
+        fill_spool_of_0_18(first)
+    first.python("-c", SPOOL, wrapper=isolate(first, BOOT))
+    shown["now"] = time.time()  # No program may start in the future of the upgraded node.
     text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
     (FIXTURES / f"{release}.json").write_text(text + "\n")
     with tarfile.open(FIXTURES / f"{release}.tar.gz", "w:gz") as archive:

@@ -3,12 +3,22 @@
 import msgspec
 import pytest
 
+from aggregator.ci.logs.record import failed_job_of
+from aggregator.state import kinds
 from tests.month.plan import DAY
 from tests.simulation.github import Stored
-from tests.upgrade.ci_stories import STORIES, Project, Recorded
+from tests.upgrade.ci_stories import CHANGED_PACKAGES, STORIES, Project, Recorded
 from tests.upgrade.machine import FIXTURES
+from tests.upgrade.stored import SINCE_0_18
 
-RELEASES = ("125679b", "0065cf7", "4f0f847", "0e419dd")  # 7725e72 writes the same bytes as 0065cf7.
+# 7725e72 writes the same bytes as 0065cf7.
+RELEASES = ("125679b", "0065cf7", "4f0f847", "0e419dd", "79bb508")
+CASES = [
+    (release, name)
+    for release in RELEASES
+    for name in STORIES
+    if name != CHANGED_PACKAGES or release in SINCE_0_18
+]
 FEWER = "several tests, then fewer"
 
 
@@ -56,16 +66,14 @@ def turn_green(project):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", STORIES)
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(("release", "name"), CASES)
 def test_old_issue_closes_when_the_next_run_is_green(name, release):
     project = upgraded(name, release)
     turn_green(project)
     assert_old_issues_are(project, is_open=False)
 
 
-@pytest.mark.parametrize("name", [each for each in STORIES if each != FEWER])
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(("release", "name"), [each for each in CASES if FEWER not in each])
 @pytest.mark.long
 def test_old_issue_gets_no_twin_when_it_fails_again_and_then_closes(name, release):
     project = upgraded(name, release)
@@ -75,6 +83,26 @@ def test_old_issue_gets_no_twin_when_it_fails_again_and_then_closes(name, releas
     assert_old_issues_are(project, is_open=True)
     turn_green(project)
     assert_old_issues_are(project, is_open=False)
+
+
+@pytest.mark.parametrize("release", SINCE_0_18)
+def test_old_issue_keeps_the_packages_that_changed_since_the_last_green_run(release):
+    project = upgraded(CHANGED_PACKAGES, release)
+    ((group, sample),) = project.filer.samples.items()
+    job, error = failed_job_of(sample), project.filer.known.shared.read(kinds.CI_ERROR, group)
+    assert job.since_green == error.since_green
+    assert [commit[0] for commit in error.commits] == ["1", "2"]
+    assert (error.packages[0], len(error.packages), error.more_packages) == ("openai 1.0 → 2.0", 10, 2)
+    (trace,) = job.stack_traces
+    assert 'File "shop/chat.py", line 4, in reply' in trace
+
+    project.story = project.story._replace(packages=())  # Now only the stored decision knows them.
+    project.add_runs("red")
+    project.file()
+    (stored,) = project.github.issues.values()
+    assert "It failed 2 times" in stored.issue.body
+    assert "Since the last green run: openai 1.0 → 2.0, " in stored.issue.body
+    assert ", and 2 more." in stored.issue.body
 
 
 def test_tests_that_fail_without_the_one_that_names_an_old_issue_get_their_own():

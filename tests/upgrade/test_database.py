@@ -98,6 +98,21 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
             "0e419dd",
             ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer", "warned", "labels"),
         ),
+        (
+            "79bb508",
+            (
+                "rule",
+                "pattern",
+                "resolve",
+                "erase",
+                "job",
+                "invitation",
+                "filer",
+                "warned",
+                "labels",
+                "runs",
+            ),
+        ),
     ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):

@@ -14,12 +14,15 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, Machine
+from tests.upgrade.programs import HOST, keep_running
 from tests.upgrade.record import (
     SESSION,
     read_lifetimes,
     read_lists,
+    read_logged,
     read_occurrences,
     read_records,
+    read_releases,
     sign_group,
 )
 from tests.upgrade.stored import RELEASES, unpack
@@ -108,6 +111,33 @@ def check_faults(machine, before):
     check_part(before["records"], read_records(machine))
 
 
+def check_releases(machine, before):
+    """Release 2.1 has kept running during the upgrade. Only a `.run` file knows that release 5.0 has started."""
+    for old, new in zip(before["releases"], read_releases(machine), strict=True):
+        if old["state"] == "running":
+            assert new["last_seen"] >= old.pop("last_seen")
+        check_part(old, new)
+    (row,) = machine.ask("releases?service=mailer")["releases"]
+    assert (row["name"], row["state"]) == ("5.0", "stopped")
+    assert [each["release"] for each in machine.ask("status")["programs"]] == ["2.1"]
+
+
+def check_logged(machine, before):
+    """Records keep their format strings, and occurrences their host, both in the databases and in a `.taken` file."""
+    stored = read_logged(machine, "lab-parcels")
+    check_part(before["logged"], stored)
+    (spooled,) = machine.wait(lambda: read_logged(machine, "lab-labels"), "the taken spool").values()
+    (record,) = spooled["records"]
+    assert record["logged_format"] == "Cannot print the label of %s"
+    assert record["log_formats"] == ["Retrying the label of %s", "Cannot print the label of %s"]
+    rows = [row for each in (*stored.values(), spooled) for row in each["occurrences"]]
+    assert [(row["machine"], row["count"]) for row in rows] == [(HOST, 1)] * 3
+    spool = machine.directory / "spool"
+    machine.wait(
+        lambda: {path.suffix for path in spool.iterdir()} == {".run"}, "the removal of the probe"
+    )
+
+
 @pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.long
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
@@ -121,6 +151,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         point_at(first, second)
         point_at(second, first)
         (second.state / "state.db").unlink()  # so it must accept old pages and decisions from the first
+        if "releases" in before:
+            stack.enter_context(keep_running(first.directory / "spool", "2.1"))
         stack.enter_context(first)
         stack.enter_context(second)
 
@@ -139,6 +171,9 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
             check_part(before["lifetimes"], read_lifetimes(first))
         if "faults" in before:
             check_faults(first, before)
+        if "releases" in before:
+            check_releases(first, before)
+            check_logged(first, before)
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(

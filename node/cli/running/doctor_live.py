@@ -20,7 +20,7 @@ from node.github.access import GitHub
 from node.github.repository import NAME
 from node.github.transcript import Exchange
 from node.ops.live.run import LiveCheck, StepResult
-from node.ops.live.scratch import ISSUE, LABEL, Scratch
+from node.ops.live.scratch import DUPLICATE, ISSUE, LABEL, Scratch
 
 STYLES = {"passed": "32", "failed": "1;31", "skipped": "33"}
 WIDTH, INDENT = 80, " " * 9
@@ -36,7 +36,7 @@ class LiveReport(msgspec.Struct, frozen=True):
     interrupted: bool
     steps: list[StepResult]
     refs_left: list[str]  # that may still exist
-    issue_left: str  # the title of the issue, if it may still be open
+    issue_left: str  # the title of both issues, if one may still be open
 
 
 def doctor_live(cli: Cli, repository: str | None, *, yes: bool, offline: bool) -> Answer:
@@ -69,8 +69,8 @@ def doctor_live(cli: Cli, repository: str | None, *, yes: bool, offline: bool) -
         seconds=round(time.monotonic() - began, 3),
         interrupted=bool(check.signal),
         steps=check.results,
-        refs_left=sorted(scratch.written - {ISSUE}),
-        issue_left=scratch.title if ISSUE in scratch.written else "",
+        refs_left=sorted(scratch.written - {ISSUE, DUPLICATE}),
+        issue_left=scratch.title if scratch.written & {ISSUE, DUPLICATE} else "",
     )
     code = PROBLEM if any(each.state == "failed" for each in report.steps) else DONE
     return Answer(report, summary_text, 128 + check.signal if check.signal else code)
@@ -91,10 +91,11 @@ def plan_text(scratch: Scratch, site: str) -> str:
   - the ref {scratch.claim_ref}
   - the tag {scratch.tag} on the commit of that ref
   - an issue with one comment and the label {LABEL}
+  - a second issue, which it closes as a duplicate of the first
   - the branch {scratch.branch} with one new file
   - a draft pull request from that branch
   - the branch {scratch.older_branch} on an older commit
-It removes the ref, the tag and the branches. The label, the closed issue and
+It removes the ref, the tag and the branches. The label, the closed issues and
 the closed draft stay. Watchers get notifications, and workflows may start.
 The token comes from: {scratch.github.client.token.source}
 """
@@ -159,5 +160,5 @@ def summary_text(report: LiveReport) -> str:
     else:
         lines.append("No ref is left.")
     if report.issue_left:
-        lines.append(f'If the issue "{report.issue_left}" is open, close it.')
+        lines.append(f'If an issue "{report.issue_left}" is open, close it.')
     return "\n".join(lines)

@@ -1,4 +1,4 @@
-"""The last steps of a check: remove its refs and close its issue. GitHub closes a draft when its branch goes.
+"""The last steps of a check: remove its refs and close its issues. GitHub closes a draft when its branch goes.
 
 These writes are safe to repeat. An earlier write whose answer was lost may take effect late, so they wait for it.
 
@@ -13,7 +13,7 @@ import trio
 
 from aggregator.github import EditIssue, Failure, ListNewer
 from aggregator.reason import Reason
-from node.ops.live.scratch import ISSUE, Mismatch, Scratch, Step
+from node.ops.live.scratch import DUPLICATE, ISSUE, Mismatch, Scratch, Step
 from node.ops.live.steps import CONTENTS, ISSUES
 
 T = TypeVar("T")
@@ -29,6 +29,7 @@ def plan_cleanup(scratch: Scratch) -> list[Step]:
         branch: Step("remove the branch", partial(remove_ref, branch), CONTENTS),
         older: Step("remove the older branch", partial(remove_ref, older), CONTENTS),
         ISSUE: Step("leave the issue closed", leave_closed, ISSUES),
+        DUPLICATE: Step("leave the duplicate closed", partial(leave_closed, thing=DUPLICATE), ISSUES),
     }
     return [step for thing, step in steps.items() if thing in scratch.written]
 
@@ -44,18 +45,20 @@ async def remove_ref(ref: str, scratch: Scratch) -> str:
     return "" if existed else "it was not there"
 
 
-async def leave_closed(scratch: Scratch) -> str:
-    if ISSUE in scratch.unsure:
-        scratch.issue = await find_lost_issue(scratch)
-    if scratch.issue:
-        close = EditIssue(scratch.name, scratch.issue, open=False)
+async def leave_closed(scratch: Scratch, thing: str = ISSUE) -> str:
+    number = scratch.issue if thing == ISSUE else scratch.duplicate
+    if thing in scratch.unsure:
+        number = await find_lost_issue(scratch)
+    if number:
+        close = EditIssue(scratch.name, number, open=False)
         await retry(scratch, partial(scratch.github.perform, close))
-    scratch.written.remove(ISSUE)
-    return "" if scratch.issue else "it was not created"
+    scratch.written.remove(thing)
+    return "" if number else "it was not created"
 
 
 async def find_lost_issue(scratch: Scratch) -> int:
-    list_newer = partial(scratch.github.perform, ListNewer(scratch.name, scratch.floor))
+    floor = scratch.issue or scratch.floor  # The duplicate has the same marker as the first issue.
+    list_newer = partial(scratch.github.perform, ListNewer(scratch.name, floor))
     for pause in scratch.pauses:
         await trio.sleep(pause)
         for issue in await retry(scratch, list_newer):

@@ -17,7 +17,7 @@ from node.github.access import GitHub
 T = TypeVar("T")
 
 LABEL = "error-aggregator-check"
-ISSUE = "issue"  # in `Scratch.written`
+ISSUE, DUPLICATE = "issue", "duplicate"  # `Scratch.written` has these names for the two issues.
 PAUSES = (0, 1, 2, 4, 8, 15)  # seconds before each try
 LAG = "If GitHub has an incident, run the check again later. Otherwise report this output as a bug."
 
@@ -53,13 +53,14 @@ class Scratch:
         self.tag_ref = f"refs/tags/{self.tag}"
         self.title = f"error-aggregator check {nonce}"
         self.marker = f"<!-- error-aggregator-check {nonce} -->"
-        self.written = set[str]()  # refs that may exist, and `ISSUE` if that may be open
+        self.written = set[str]()  # refs that may exist, and issues that may be open
         self.unsure = set[str]()  # those of them whose answer was lost
         # Steps fill these in for later ones.
         self.login = ""
         self.head = Head("", "")
         self.claim_sha = ""
-        self.floor = self.issue = self.pull = 0
+        self.taken_claim = self.new_claim("winner")  # The takeover replaces it with the head of the ref.
+        self.floor = self.issue = self.duplicate = self.pull = 0
 
     def new_claim(self, holder: str) -> Claim:
         return Claim(

@@ -1,13 +1,17 @@
 """The node's assumptions about GitHub. Each step tests one, with the calls that the node makes."""
 
+from math import inf
+
 import trio
 from msgspec.structs import replace
 
 from aggregator.github import (
     AddComment,
     AdvanceClaim,
+    Claim,
     CreateClaim,
     CreateIssue,
+    DuplicateOf,
     EditIssue,
     HighestNumber,
     ListComments,
@@ -17,15 +21,19 @@ from aggregator.github import (
     ReadHead,
     ReadIssue,
     Rejected,
+    is_hidden_pull,
 )
 from aggregator.issues.code.calls import CompareCommits, ReadBlame, ReadObjects
+from aggregator.issues.creating.create import GONE
 from aggregator.issues.text.source import ReadTree
 from aggregator.issues.triage.comments import ListNewComments
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
-from node.ops.live.scratch import ISSUE, LABEL, Mismatch, Scratch, Skip, Step, expect
+from node.github.client import PER_PAGE
+from node.ops.live.scratch import DUPLICATE, ISSUE, LABEL, Mismatch, Scratch, Skip, Step, expect
 
 FILES = 5  # The check looks for a text file among this many.
+_MOST_GAPS = 20  # The check looks for a hidden pull request among this many numbers.
 TEXT = "`aggregator doctor --live` wrote this to test GitHub. You can ignore it."
 
 
@@ -78,8 +86,7 @@ async def win_claim(scratch: Scratch) -> str:
     if won is None:
         raise Mismatch("GitHub says that the new ref exists already")
     scratch.claim_sha = won.sha
-    read = ReadClaim(scratch.name, scratch.group)
-    return await scratch.wait_shown("the claim", read, lambda head: head == won)
+    return await _wait_claim_shown(scratch, won)
 
 
 async def lose_claim(scratch: Scratch) -> str:
@@ -95,10 +102,28 @@ async def advance_claim(scratch: Scratch) -> str:
         for holder in ("winner", "rival")
     )
     won = await perform(first)
-    expect(won, "GitHub refused to fast-forward the ref")
+    if won is None:
+        raise Mismatch("GitHub refused to move the ref")
+    # The node judges a refusal by reading the ref, so that read must no longer lag.
+    note = await _wait_claim_shown(scratch, won)
     expect(await perform(first) == won, "repeating the request had another result")
     expect(await perform(second) is None, "a second process took over the same claim")
-    return ""
+    scratch.taken_claim = won
+    return note
+
+
+async def _record_number(scratch: Scratch) -> str:
+    """The holder of a claim moves it through REST."""
+    filed = scratch.taken_claim.filed(1, scratch.github.clock.now())
+    recorded = await scratch.github.perform(AdvanceClaim(filed, held_until=inf))
+    if recorded is None:
+        raise Mismatch("GitHub refused to move the ref")
+    return await _wait_claim_shown(scratch, recorded)
+
+
+async def _wait_claim_shown(scratch: Scratch, claim: Claim) -> str:
+    read = ReadClaim(scratch.name, scratch.group)
+    return await scratch.wait_shown("the claim", read, lambda head: head == replace(claim, parent=""))
 
 
 async def _read_blame_at_tag(scratch: Scratch) -> str:
@@ -200,6 +225,57 @@ async def reopen_issue(scratch: Scratch) -> str:
     )
 
 
+async def _close_duplicate(scratch: Scratch) -> str:
+    """The state of its original decides whether a duplicate reopens. REST names the original, and GraphQL reads it."""
+    perform, name = scratch.github.perform, scratch.name
+    with scratch.creating(DUPLICATE):
+        issue = await perform(CreateIssue(name, scratch.title, f"{scratch.marker}\n{TEXT}", (LABEL,)))
+    scratch.duplicate = issue.number
+    await perform(
+        EditIssue(name, issue.number, open=False, state_reason="duplicate", duplicate_of=scratch.issue)
+    )
+    note = await scratch.wait_shown(
+        "the issue as a closed duplicate",
+        ReadIssue(name, issue.number),
+        lambda shown: shown and not shown.open and shown.state_reason == "duplicate",
+    )
+    scratch.written.remove(DUPLICATE)
+    if await perform(DuplicateOf(name, issue.number)) is None:
+        raise Skip("this server does not tell the original of a duplicate")
+    later_note = await scratch.wait_shown(
+        f"#{scratch.issue} as the original of #{issue.number}",
+        DuplicateOf(name, issue.number),
+        lambda number: number == scratch.issue,
+    )
+    return note or later_note or f"#{issue.number} names #{scratch.issue}"
+
+
+async def _read_hidden_pull(scratch: Scratch) -> str:
+    """After a lost answer, a node reads the numbers that the list lacks, and must get past pull requests.
+
+    A token that cannot see pull requests cannot open one either, so this step needs an earlier pull request.
+    """
+    perform, name = scratch.github.perform, scratch.name
+    floor = max(scratch.issue - PER_PAGE, 0)
+    listed = {each.number for each in await perform(ListNewer(name, floor))}
+    gaps = [number for number in range(scratch.issue - 1, floor, -1) if number not in listed]
+    absent: list[int] = []
+    for number in gaps[:_MOST_GAPS]:
+        try:
+            if await perform(ReadIssue(name, number)):
+                return f"#{number} is unlisted but readable"
+            absent.append(number)
+        except Rejected as failure:
+            if is_hidden_pull(failure):
+                return f"#{number} answers 403"
+            if failure.reason not in GONE:
+                raise
+    reason = "needs a pull request in the repository, and a token with only Issues and Contents"
+    if absent:  # The number of a discussion answers 404, too, so this proves nothing.
+        reason += f". If #{absent[0]} is a pull request, GitHub answers 404 for such numbers"
+    raise Skip(reason)
+
+
 async def repeat_request(scratch: Scratch) -> str:
     etag = ""
     for pause in scratch.pauses:  # somebody may comment between two requests
@@ -219,6 +295,7 @@ ISSUE_STEPS = (
     Step("win a claim", win_claim, CONTENTS, read_repository),
     Step("lose a claim", lose_claim, CONTENTS, win_claim),
     Step("take over a claim", advance_claim, CONTENTS, win_claim),
+    Step("record a number in a claim", _record_number, CONTENTS, advance_claim),
     Step("read the blame at a tag", _read_blame_at_tag, CONTENTS, win_claim),
     Step("create an issue", create_issue, ISSUES, read_repository),
     Step("find the issue", find_issue, ISSUES, create_issue),
@@ -226,6 +303,8 @@ ISSUE_STEPS = (
     Step("comment on the issue", add_comment, ISSUES, create_issue),
     Step("close the issue", close_issue, ISSUES, create_issue),
     Step("reopen the issue", reopen_issue, ISSUES, close_issue),
+    Step("close a duplicate", _close_duplicate, ISSUES, reopen_issue),
+    Step("read a hidden pull request", _read_hidden_pull, ISSUES, create_issue),
     Step("repeat a conditional request", repeat_request, ISSUES, read_repository),
 )
 

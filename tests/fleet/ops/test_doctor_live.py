@@ -23,6 +23,7 @@ from tests.integration.run_cli import Home, Ran
 
 DRAFT = ["open a draft", "find the draft", "close the draft"]
 OLDER = "branch from an older commit"
+HIDDEN = "read a hidden pull request"
 RUN = "read the newest failed run"
 CREATING = ["git/refs$", "issues$", "pulls$"]
 
@@ -99,7 +100,7 @@ def test_check_asks_passes_and_leaves_no_ref(live, shop, tmp_path):
     with live.start(tmp_path) as process:
         out, err = process.communicate("y\n", PATIENCE)
     assert process.returncode == 0, out + err
-    assert "26 passed, 0 failed, 0 skipped" in out
+    assert "28 passed, 0 failed, 1 skipped" in out
     assert f"run {newest['id']} " in out
     assert live.token not in out + err
     assert max(map(len, out.splitlines())) <= 80
@@ -157,6 +158,12 @@ def test_wrong_behaviour_fails_although_each_request_succeeds(live, shop, proxy)
         body = json.loads(request.body or "{}")
         if "ref" in body:
             shop.github.delete(f"git/{body['ref']}")
+        for update in body.get("variables", {}).get("input", {}).get("refUpdates", []):
+            del update["beforeOid"]
+            update["force"] = True
+            request.prepare_body(json.dumps(body), None)
+        if body.pop("duplicate_issue_id", None):
+            request.prepare_body(json.dumps(body), None)
         if wrong := {key: not body[key] for key in ("force", "draft") if key in body}:
             request.prepare_body(json.dumps(body | wrong), None)
         return send()
@@ -166,6 +173,7 @@ def test_wrong_behaviour_fails_although_each_request_succeeds(live, shop, proxy)
     assert list(failed) == [
         "lose a claim",
         "take over a claim",
+        "close a duplicate",
         "repeat a conditional request",
         DRAFT[0],
     ]
@@ -220,13 +228,13 @@ def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
         process.wait(PATIENCE)
         if not closes_output:
             assert process.returncode == 128 + stop
-            assert "Interrupted: 23 passed, 0 failed, 2 skipped" in process.stdout.read()
+            assert "Interrupted: 25 passed, 0 failed, 3 skipped" in process.stdout.read()
     assert_clean(shop)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "writes", [(4,), pytest.param(range(1, 25), marks=pytest.mark.long)], ids=["claim", "each"]
+    "writes", [(4,), pytest.param(range(1, 30), marks=pytest.mark.long)], ids=["claim", "each"]
 )
 def test_ctrl_c_while_a_write_is_under_way_leaves_nothing(live, shop, proxy, writes):
     def interrupt_at(number):
@@ -334,7 +342,7 @@ def test_unfit_repository_gets_a_remedy_and_no_write(live, shop, settings, remed
 def test_repository_without_drafts_skips_them(live, shop, setting, skipped):
     shop.change(**{setting: False})
     ran = live.run()
-    assert (ran.code, list(steps(ran, "skipped"))) == (0, [*skipped, OLDER, RUN])
+    assert (ran.code, list(steps(ran, "skipped"))) == (0, [HIDDEN, *skipped, OLDER, RUN])
     assert_clean(shop)
 
 
@@ -343,7 +351,7 @@ def test_public_repository_may_be_given_by_address_and_an_expired_log_is_skipped
     shop.change(private=False)
     Workflows(shop).finish(Workflows(shop).red(), "failure", logs_gone=True)
     ran = live.run(live=f"{shop.hub.url}/{shop.name}.git")
-    assert (ran.code, list(steps(ran, "skipped"))) == (0, [RUN])
+    assert (ran.code, list(steps(ran, "skipped"))) == (0, [HIDDEN, RUN])
 
 
 @pytest.mark.long
@@ -354,6 +362,30 @@ def test_optional_permissions_are_named_and_fail_nothing(live, shop):
     assert ran.code == 0
     assert "Pull requests: write" in skipped["open a draft"]["found"]
     assert "Actions: read" in skipped[RUN]["found"]
+    assert "needs a pull request" in skipped[HIDDEN]["found"]
+    assert_clean(shop)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("is_private", "found"), [(True, "#1 answers 403"), (False, "#1 is unlisted but readable")]
+)
+def test_token_for_issues_reads_an_earlier_pull_request(live, shop, is_private, found):
+    shop.change(private=is_private)
+    shop.act("close", shop.github.pull("tidy")["number"])
+    shop.act("delete", shop.github.issue()["number"])
+    live.token = Workflows(shop).token(issues="write", contents="write")
+    ran = live.run()
+    passed = steps(ran, "passed")
+    assert (ran.code, passed[HIDDEN]["found"]) == (0, found)
+    assert passed["close a duplicate"]["found"] == "#4 names #3"
+
+
+@pytest.mark.long
+def test_duplicate_whose_answer_was_lost_is_closed(live, shop):
+    shop.fault("FLT-01", "POST", "issues$", skip=1)
+    ran = live.run()
+    assert (list(steps(ran, "failed")), ran.json["issue_left"]) == (["close a duplicate"], "")
     assert_clean(shop)
 
 
@@ -430,17 +462,17 @@ def test_node_in_the_same_repository_ignores_all_that_a_check_leaves(live, shop,
     shop.fault("FLT-03", "DELETE", times=99)
     _, branch, _ = live.run().json["refs_left"]
     shop.act("reopen", 1)
-    left = shop.issue(1), shop.issue(2)
+    left = shop.issue(1), shop.issue(2), shop.issue(3)
     assert (
         shop.github.get("issues?state=all&labels=error-aggregator").json() == []
     )  # the caps count these
 
     ci.red("test_on_the_branch", branch=branch.removeprefix("refs/heads/"))
     ci.red()
-    eventually(lambda: len(shop.issues()) > 2, "the node's own issue", shown=node.story)
+    eventually(lambda: len(shop.issues()) > 3, "the node's own issue", shown=node.story)
     node.bundles()
-    assert [each["issue"]["number"] for each in node.errors()] == [3]
-    assert (shop.issue(1), shop.issue(2)) == left
+    assert [each["issue"]["number"] for each in node.errors()] == [4]
+    assert (shop.issue(1), shop.issue(2), shop.issue(3)) == left
     claims = refs(shop)
     shop.calm()
     assert live.run().code == 0

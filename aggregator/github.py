@@ -362,6 +362,16 @@ class ReadIssue(Call[Issue | None], frozen=True):
     number: int
 
 
+def read_visible_issue(repository: str, number: int) -> Steps[Issue | None]:
+    """Like `try_ask(ReadIssue(…))` for a number that somebody else has named. A hidden pull request gives None."""
+    try:
+        return (yield from try_ask(ReadIssue(repository, number)))
+    except Rejected as failure:
+        if is_hidden_pull(failure):
+            return None
+        raise
+
+
 class ListComments(Call[tuple[Comment, ...]], frozen=True):
     repository: str
     number: int

@@ -6,7 +6,7 @@
 | with a label such as `stale`, or by an app as not planned | automatic: nobody has decided anything |
 | as not planned, by a person with triage access | declined |
 | as a duplicate | that of its original |
-| as a duplicate of an issue that a stranger has closed, or that is gone | fixed |
+| as a duplicate of an issue that a stranger has closed, or that is gone or hidden | fixed |
 | by us as a duplicate, but an operator has split the two errors since | automatic |
 | in any other way | fixed |
 
@@ -19,11 +19,11 @@ from typing import NamedTuple
 from aggregator.github import (
     DuplicateOf,
     Issue,
-    ReadIssue,
     ReadReopening,
     ReadRights,
     Steps,
     ask,
+    read_visible_issue,
     save_decision,
     try_ask,
 )
@@ -216,7 +216,7 @@ def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
         number = yield from ask(DuplicateOf(original.repository, original.number))
         if number is None:
             break
-        found = (yield from try_ask(ReadIssue(original.repository, number))) if number else None
+        found = (yield from read_visible_issue(original.repository, number)) if number else None
         if found is None or (step == 0 and (yield from was_split(case, issue, found))):
             return issue
         original = found
@@ -231,7 +231,7 @@ def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
 
 def _has_left_original(case: Case, issue: Issue) -> Steps[bool]:
     number = yield from ask(DuplicateOf(issue.repository, issue.number))
-    original = (yield from try_ask(ReadIssue(issue.repository, number))) if number else None
+    original = (yield from read_visible_issue(issue.repository, number)) if number else None
     return original is not None and (yield from was_split(case, issue, original))
 
 

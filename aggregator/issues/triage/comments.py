@@ -15,15 +15,13 @@ from aggregator.github import (
     Call,
     EditIssue,
     Issue,
-    ReadIssue,
     ReadRights,
-    Rejected,
     Rights,
     SaveOrder,
     Steps,
     ask,
     event_marker,
-    is_hidden_pull,
+    read_visible_issue,
     save_decision,
     try_ask,
 )
@@ -193,7 +191,7 @@ def obey_comments(
             if author not in rights:
                 rights[author] = yield from ask(ReadRights(repository, author, fresh=True))
             if command.allows(rights[author]):
-                issue = yield from _read_commented_issue(repository, comment)
+                issue = yield from read_visible_issue(repository, comment.number)
                 if issue and issue.repository == repository:
                     order = Order(found[2].strip(), author, issue, groups, shared, now, comment)
                     yield from obey_once(command, order, comment.id, settings)
@@ -207,16 +205,6 @@ def _is_addressed(command: Command, comment: NewComment, groups: list[str]) -> b
     if comment.on_pull:
         return command.reaches_pull(comment.number)
     return bool(groups) or command.reaches(comment.number)
-
-
-def _read_commented_issue(repository: str, comment: NewComment) -> Steps[Issue | None]:
-    """A command in a pull request that this token cannot see must not hold up all later commands."""
-    try:
-        return (yield from try_ask(ReadIssue(repository, comment.number)))
-    except Rejected as failure:
-        if comment.on_pull and is_hidden_pull(failure):
-            return None
-        raise
 
 
 def obey_once(command: Command, order: Order, comment_id: int, settings: FilingSettings) -> Steps[None]:

@@ -144,6 +144,12 @@ def test_duplicate_is_fixed_at_the_time_when_an_app_completes_its_original(desk)
     assert fails(desk, "1.2") is Reason.REOPENED
 
 
+def test_duplicate_of_a_hidden_pull_request_is_fixed(desk):
+    desk.github.close(1, "duplicate", duplicate_of=desk.github.open_hidden_pull("somebody"))
+    assert fails(desk) is Reason.OLD_RELEASE
+    assert fails(desk, "1.1") is Reason.REOPENED
+
+
 def test_labels_of_stale_bots_are_told_from_similar_ones(desk):
     stale = [
         "Stale",

@@ -288,8 +288,8 @@ class Client:
         path = "doctor?offline=1" if offline else "doctor"
         return self._ask("POST", path, list[Finding], seconds=DOCTOR_SECONDS)
 
-    def check_repository(self, name: str) -> list[Finding]:
-        return self._ask("POST", "doctor/repository", list[Finding], RepositoryCheck(name))
+    def check_repository(self, check: RepositoryCheck) -> list[Finding]:
+        return self._ask("POST", "doctor/repository", list[Finding], check)
 
     def try_models(self) -> list[Finding]:
         return self._ask("POST", "model", list[Finding], seconds=MODEL_SECONDS)

@@ -52,7 +52,7 @@ from node.config.live import needs_restart
 
 ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset", *RESOLVING)
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
-ExamineRepository = Callable[[str], Awaitable[list[Finding]]]
+ExamineRepository = Callable[[RepositoryCheck], Awaitable[list[Finding]]]
 
 
 class Commands:
@@ -200,7 +200,7 @@ class Commands:
     async def check_repository(self, request: RepositoryCheck) -> list[Finding]:
         if self._examine_repository is None:
             raise BadRequestError("this node cannot check a repository")
-        return await self._examine_repository(request.repository)
+        return await self._examine_repository(request)
 
     async def test_notifications(self, chat: str = "") -> None:
         """Returns when the test has arrived, or the node has given up."""

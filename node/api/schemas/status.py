@@ -129,6 +129,7 @@ class Notified(msgspec.Struct, frozen=True, kw_only=True):
 
 class RepositoryCheck(msgspec.Struct, frozen=True):
     repository: str  # owner/name
+    ci: bool = False  # The token must also be able to watch the workflows.
 
 
 class Reloaded(msgspec.Struct, frozen=True):

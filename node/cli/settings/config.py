@@ -17,6 +17,7 @@ import msgspec
 
 from node.api.client import Refused, Silent, Unreachable
 from node.api.schemas.fleet import FleetSetting
+from node.api.schemas.status import RepositoryCheck
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, acting_as_owner
 from node.cli.fleet.role import require_full_node, why_file_is_not_full, why_no_effect
 from node.cli.settings.fleet_settings import (
@@ -27,7 +28,7 @@ from node.cli.settings.fleet_settings import (
     read_fleet,
 )
 from node.cli.settings.repository_check import warn_of_obstacles
-from node.cli.tables import literal, safe, table
+from node.cli.tables import literal, safe, table, wrap
 from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values
 from node.config.extras import require_node_extra
@@ -75,6 +76,7 @@ limits: see docs/reference/github.md."""
 _PAUSED = (
     "This machine no longer writes to GitHub, but still counts errors. To undo this: aggregator resume"
 )
+_CI_IS_WATCHED = "Workflows that are red now get an issue. To see them: aggregator ci"
 NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-repo owner/repository"
 
 
@@ -197,10 +199,13 @@ def enable(
             )
         return enable_sentry(cli, sentry, otlp)
     require_full_node(cli)
-    if ci:
-        return enable_ci(
-            cli, enable(cli, github_repo, github_token) if github_repo or github_token else None
-        )
+    if ci and not (github_repo or github_token):
+        return enable_ci(cli, None)
+    issues = _enable_issues(cli, github_repo, github_token, ci)
+    return enable_ci(cli, issues) if ci else issues
+
+
+def _enable_issues(cli: Cli, github_repo: str, github_token: str, with_ci: bool) -> Answer:
     filing, github = cli.loaded.config.filing, in_force(cli, read_fleet(cli)).config.github
     values: dict[str, object] = {}
     if filing.paused:
@@ -220,7 +225,7 @@ def enable(
         changed.warnings.append(NO_TOKEN)
     lines: list[str] = []
     if github_repo:
-        obstacles = warn_of_obstacles(cli, changed.values[REPOSITORY])
+        obstacles = warn_of_obstacles(cli, RepositoryCheck(changed.values[REPOSITORY], with_ci))
         changed.warnings.extend(obstacles)
         if not obstacles:
             lines.append(f"The token has the permissions for issues in {changed.values[REPOSITORY]}.")
@@ -236,7 +241,16 @@ def enable(
         lines.append(OWN_ACCOUNT)
     if changed.node == RELOADED and not changed.warnings:
         lines.append(NEXT_RUN)
-    return Answer(changed, "\n".join([changed_text(changed), *lines]))
+    saved = changed_text(msgspec.structs.replace(changed, warnings=[]))
+    return Answer(changed, "\n".join([saved, *lines, *map(_format_warning, changed.warnings)]))
+
+
+def _format_warning(warning: str) -> str:
+    """On a terminal, the cause is wrapped. The remedy has its own line, which is not, because people copy it."""
+    cause, mark, remedy = f"warning: {warning}".partition(" To fix it: ")
+    if not mark or not sys.stdout.isatty():
+        return f"warning: {warning}"
+    return "\n  ".join([*wrap(cause, 2), mark.lstrip() + remedy])
 
 
 def enable_ci(cli: Cli, issues: Answer | None) -> Answer:
@@ -249,10 +263,13 @@ def enable_ci(cli: Cli, issues: Answer | None) -> Answer:
         warning = "only this machine has the setting. For the fleet, run this again while the node runs"
         answer = change(cli, {"ci.enabled": True}, [warning] if is_in_fleet(cli) else [])
     lines = [each.as_text() for each in (issues, answer) if each]
+    obstacles: list[str] = issues.value.warnings if issues else []
+    for warning in obstacles if cli.as_json else ():
+        print(f"warning: {warning}", file=sys.stderr)  # The JSON is only about the setting for CI.
     with suppress(Unreachable, Refused):
         troubles = cli.node.ci().troubles.items()
         warnings = [f"warning: cannot watch {name}: {safe(trouble)}" for name, trouble in troubles]
-        lines += warnings or ["Workflows that are red now get an issue. To see them: aggregator ci"]
+        lines += warnings if warnings or obstacles else [_CI_IS_WATCHED]
     return Answer(answer.value, "\n".join(lines), answer.code)
 
 

@@ -1,7 +1,7 @@
 """Tells `enable --github-repo` what keeps a repository from getting issues. It uses the checks of `doctor`."""
 
 from node.api.client import SECONDS, Refused, Silent, Unreachable
-from node.api.schemas.status import Finding
+from node.api.schemas.status import Finding, RepositoryCheck
 from node.cli.command import Cli
 from node.cli.tables import safe
 from node.config.extras import has_node_extra
@@ -13,14 +13,14 @@ class _NotChecked(Exception):
     """The text is the reason."""
 
 
-def warn_of_obstacles(cli: Cli, repository: str) -> list[str]:
+def warn_of_obstacles(cli: Cli, check: RepositoryCheck) -> list[str]:
     """Returns no warning only if all checks were made, and have passed."""
     try:
-        findings = _examine(cli, repository)
+        findings = _examine(cli, check)
     except _NotChecked as error:
         return [_warn_of_missed_check("nothing", str(error))]
     warnings = [
-        safe(f"{repository}: {each.found}. To fix it: {each.mend}")
+        safe(f"{check.repository}: {each.found}. To fix it: {each.mend}")
         for each in findings
         if each.state == "problem"
     ]
@@ -34,19 +34,19 @@ def _warn_of_missed_check(extent: str, reason: str) -> str:
     return safe(f"{extent} was checked: {reason}. To check the repository later: aggregator doctor")
 
 
-def _examine(cli: Cli, repository: str) -> list[Finding]:
+def _examine(cli: Cli, check: RepositoryCheck) -> list[Finding]:
     """A running node makes the checks itself, because it may have another token than this command."""
     try:
-        return cli.node.check_repository(repository)
+        return cli.node.check_repository(check)
     except Silent:
         raise _NotChecked(_NO_ANSWER) from None
     except Refused as error:
         raise _NotChecked(str(error)) from None
     except Unreachable:
-        return _examine_without_node(cli, repository)
+        return _examine_without_node(cli, check)
 
 
-def _examine_without_node(cli: Cli, repository: str) -> list[Finding]:
+def _examine_without_node(cli: Cli, check: RepositoryCheck) -> list[Finding]:
     if not has_node_extra():
         raise _NotChecked("this installation lacks the extra [node]")
     # These modules take long to import, and other commands do not need them.
@@ -58,8 +58,8 @@ def _examine_without_node(cli: Cli, repository: str) -> list[Finding]:
 
     async def examine() -> list[Finding]:
         with trio.move_on_after(SECONDS):
-            access = await find_access(cli)
-            return await check_for_issues(make_case(access, cli.places, offline=False), repository)
+            case = make_case(await find_access(cli), cli.places, offline=False)
+            return await check_for_issues(case, check.repository, check.ci)
         raise _NotChecked(_NO_ANSWER)
 
     return trio.run(examine)

@@ -80,22 +80,27 @@ async def check_repositories(case: Case) -> list[Finding]:
     return found
 
 
-async def check_for_issues(case: Case, name: str) -> list[Finding]:
-    """The checks of one repository, without optional permissions. An `unknown` finding is a check that was not made."""
+async def check_for_issues(case: Case, name: str, with_ci: bool = False) -> list[Finding]:
+    """The checks of one repository, without optional permissions. An `unknown` finding is a check that was not made.
+
+    `with_ci`: CI is about to be watched, even if the settings do not say so yet.
+    """
     if case.github is None:
         return [unknown("token", case.token_trouble or Reason.NO_TOKEN.value)]
-    found = await _examine_repository(case.github, name, case)
+    found = await _examine_repository(case.github, name, case, with_ci)
     return [each for each in found if each.state != UNKNOWN or not each.found.startswith(tuple(HELPFUL))]
 
 
-async def _examine_repository(github: GitHub, name: str, case: Case) -> list[Finding]:
+async def _examine_repository(
+    github: GitHub, name: str, case: Case, with_ci: bool = False
+) -> list[Finding]:
     found: list[Finding] = []
     try:
         facts = await github.facts(name, 0.0)  # age 0: the user may just have repaired it
         standing = check_repository(facts, name, case)
         found.append(standing)
         if not standing.mend:
-            found += await check_permissions(github, facts, name, case)
+            found += await check_permissions(github, facts, name, case, with_ci)
     except Failure as failure:
         found.append(explain(failure, "repository", name, case))
     return found
@@ -118,7 +123,7 @@ def check_repository(facts: RepositoryFacts, name: str, case: Case) -> Finding:
 
 
 async def check_permissions(
-    github: GitHub, facts: RepositoryFacts, name: str, case: Case
+    github: GitHub, facts: RepositoryFacts, name: str, case: Case, with_ci: bool = False
 ) -> list[Finding]:
     scope = "repo" if facts.private else "public_repo"
     scopes = await github.scopes()
@@ -137,7 +142,7 @@ async def check_permissions(
     found: list[Finding] = []
     allowed = {each.lower() for each in case.config.pulls.repositories}
     needed = PERMISSIONS | (FOR_PULLS if name.lower() in allowed else {})
-    if name.lower() in watched_by(case.config):
+    if with_ci or name.lower() in watched_by(case.config):
         needed |= FOR_CI | (FOR_CI_FIXES if name.lower() in allowed else {})
     if name.lower() in allowed and not facts.has_pulls:
         del needed["Pull requests: write"]

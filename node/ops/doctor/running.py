@@ -5,7 +5,7 @@ import dataclasses
 from node.api.fleet.health import find_alarms, find_fleet_problems, find_join_problems
 from node.api.fleet.settings import find_setting_problems
 from node.api.queries import find_losses
-from node.api.schemas.status import Finding
+from node.api.schemas.status import Finding, RepositoryCheck
 from node.api.services import Services
 from node.config import Places
 from node.ops import doctor
@@ -57,6 +57,7 @@ async def examine_node(
     return found + find_join_problems(services.joiner) + find_setting_problems(services)
 
 
-async def examine_repository(services: Services, paths: Places, name: str) -> list[Finding]:
+async def examine_repository(services: Services, paths: Places, asked: RepositoryCheck) -> list[Finding]:
     """The findings of `aggregator enable --github-repo`, with this node's token."""
-    return await check_for_issues(doctor.make_case(services.issues.github, paths, offline=False), name)
+    case = doctor.make_case(services.issues.github, paths, offline=False)
+    return await check_for_issues(case, asked.repository, asked.ci)

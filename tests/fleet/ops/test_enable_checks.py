@@ -90,3 +90,27 @@ def test_running_node_checks_with_its_own_token_and_status_names_the_new_login(s
     node.run_cli("report", "it broke", "--count", "3")
     node.run_cli("bundle", "--now")
     assert "To fix it: log in again with `gh auth login`" in node.run_cli("status").stdout
+
+
+@pytest.mark.long
+def test_token_that_cannot_watch_ci_is_named_when_ci_is_turned_on(shop, start):
+    node = start(BY_HAND, token=Workflows(shop).token(issues="write", contents="write"))
+    command = ("enable", "--github-repo", shop.name, "--ci")
+    shown = node.run_cli(*command).stdout
+    assert "Actions: read is missing" in shown
+    assert "now get an issue" not in shown
+    assert "Actions: read is missing" in node.run_cli(*command, "--json").stderr
+
+
+def test_warning_comes_last_and_its_remedy_has_its_own_line_on_a_terminal(monkeypatch, tmp_path):
+    warning = (
+        "acme/shop: is public. To fix it: aggregator config set filing.public_repositories acme/shop"
+    )
+    monkeypatch.setattr("node.cli.settings.config.warn_of_obstacles", lambda *_: [warning])
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    variables = {"AGGREGATOR_NODE_DIRECTORY": str(tmp_path)}
+    cli = Cli(tmp_path / "config.toml", socket=tmp_path / "none.sock", environment=variables)
+    assert enable(cli, "acme/shop").as_text().splitlines()[-2:] == [
+        "warning: acme/shop: is public.",
+        "  To fix it: aggregator config set filing.public_repositories acme/shop",
+    ]

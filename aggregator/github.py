@@ -418,7 +418,7 @@ class AdvanceClaim(Call[Claim | None], frozen=True):
     process was quicker. Repeating it is safe. Also raises `GraphQLLimited`.
 
     Until `held_until` on the clock of `Elapsed`, the caller knows that no other process can take the claim over. The
-    ref is then set without the comparison, which needs GraphQL.
+    ref is then set through REST, which does not compare it, and which does not use GraphQL's quota.
     """
 
     claim: Claim

@@ -72,9 +72,8 @@ class GitHub(Session):
         with_lanes: bool = False,
     ) -> None:
         super().__init__(client, clock, public)
-        self.denied = set[
-            str
-        ]()  # GitHub last answered 403 or 404 for these repositories, in lower case.
+        # GitHub last answered 403 or 404 for these repositories, which are in lower case.
+        self.denied = set[str]()
         self._runs, self._polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
         optional = self.open_lane() if with_lanes else self
         self._lane_of: dict[type[Call[Any]], Session] = {

@@ -142,7 +142,7 @@ def read_graphql_refusal(error: GithubException) -> Failure | None:
     """
     if error.status != GRAPHQL_ERROR or _is_graphql_limit(error, _message(error).lower()):
         return None
-    types, text = _list_types(error), _clean(_message(error))
+    types, text = _list_types(error), _graphql_text(error)
     if "FORBIDDEN" in types or "INSUFFICIENT_SCOPES" in types:
         return Rejected(Reason.FORBIDDEN, text)
     if "UNPROCESSABLE" in types:
@@ -163,7 +163,7 @@ def _read_answer(error: GithubException, write: bool, now: float) -> Failure:
     if status in (403, 422, 429) and _is_rate_limit(status, message, headers):
         return NotSent(Reason.RATE_LIMITED, text, _wait(headers, now))
     if status == GRAPHQL_ERROR and _is_graphql_limit(error, message):
-        return NotSent(Reason.RATE_LIMITED, _clean(_message(error)), _wait(headers, now))
+        return NotSent(Reason.RATE_LIMITED, _graphql_text(error), _wait(headers, now))
     if status == 401:
         return NotSent(Reason.BAD_CREDENTIALS, text)
     if status >= 500 or status in (0, 408) or (status == 409 and EMPTY not in message):
@@ -197,6 +197,10 @@ def _is_graphql_limit(error: GithubException, message: str) -> bool:
     """GitHub uses both `RATE_LIMIT` and `RATE_LIMITED`, and documents no type for a secondary limit."""
     types = _list_types(error)
     return any(each.startswith("RATE_LIMIT") for each in types) or "secondary rate limit" in message
+
+
+def _graphql_text(error: GithubException) -> str:
+    return _clean(f"GraphQL: {_message(error)}")
 
 
 def _list_types(error: GithubException) -> list[str]:

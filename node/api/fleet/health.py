@@ -23,6 +23,7 @@ NOBODY_ANSWERS = "no other machine answers"
 JOIN_AGAIN = (
     "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
 )
+_SIGN_ON = f"{SIGN_ON}. The node notices a new login within a minute"
 TRY_AGAIN = "correct what GitHub objects to, and then run `aggregator bundle --now`"
 
 
@@ -82,7 +83,7 @@ async def find_refusals(services: Services) -> list[Finding]:
             "" if peer == services.context.peer else f" on {machine_name(services.known.shared, peer)}"
         )
         found = f"{trouble_text(repository, shown)}{where} (last attempt: {text})"
-        findings.append(_problem(found, SIGN_ON if needs_sign_on(text) else TRY_AGAIN, "issues"))
+        findings.append(_problem(found, _SIGN_ON if needs_sign_on(text) else TRY_AGAIN, "issues"))
     return findings
 
 

@@ -53,6 +53,8 @@ WORDS = {
     Reason.UPDATED: "updated",
     Reason.NOT_PLANNED: "closed as not planned, so it stays closed",
     Reason.CAP_REACHED: "no issue: the limit on new issues was reached",
+    Reason.RATE_LIMITED: "GitHub's rate limit for GraphQL was reached; report this run again later",
+    Reason.OUTCOME_UNKNOWN: "GitHub did not confirm the issue or its git ref; report this run again later",
 }
 
 
@@ -230,4 +232,4 @@ def with_run(
         remedy = PERMISSIONS if failure.reason is Reason.FORBIDDEN else elsewhere
         if needs_sign_on(failure.text):
             remedy = f"To fix it, {SIGN_ON}"
-        raise Problem(f"{failure}. {remedy}" if remedy else str(failure)) from None
+        raise Problem(f"{str(failure).rstrip('.')}. {remedy}" if remedy else str(failure)) from None

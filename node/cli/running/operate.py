@@ -4,13 +4,14 @@ import contextlib
 import re
 import sys
 
+from aggregator.reason import Reason
 from aggregator.text import plural
 from node.api.schemas.errors import Listed
 from node.api.schemas.issues import Panic, Planned, Summary
 from node.api.schemas.status import Notified, Reloaded
 from node.api.words.answers import count_text, muted_text
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
-from node.cli.fleet.status import problem_text
+from node.cli.fleet.status import SEE_DOCTOR, problem_text
 from node.cli.tables import NAME, fields, safe, table, why, wrap
 from node.config import ConfigError
 
@@ -49,6 +50,8 @@ def summary_text(summary: Summary) -> str:
     lines += [f"  {safe(address)}" for address in summary.issues]
     if summary.reason and (summary.waiting or summary.refused):
         lines.append(f"no issue was created: {why(summary.reason)}")
+        if summary.reason == Reason.FORBIDDEN.name:  # The cause may also be single sign-on.
+            lines.append(SEE_DOCTOR)
     if summary.asked:
         lines.append(f"The issues are created by {safe(summary.asked)}.")
     lines += map(problem_text, summary.problems)

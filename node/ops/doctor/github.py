@@ -190,7 +190,8 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
             return problem(check, "does not exist, or the token cannot see it", remedy, name)
         case Reason.FORBIDDEN if needs_sign_on(failure.text):
             found = "its organisation requires single sign-on (SAML), which the token lacks"
-            return problem(check, found, f"{SIGN_ON} at {page_of_tokens(case)}", name)
+            remedy = f"{SIGN_ON} at {page_of_tokens(case)}. A node notices a new login within a minute"
+            return problem(check, found, remedy, name)
         case Reason.FORBIDDEN:
             return problem(
                 check, str(failure), f"grant the permission to the token at {page_of_tokens(case)}", name

@@ -270,7 +270,7 @@ async def _read_hidden_pull(scratch: Scratch) -> str:
                 return f"#{number} answers 403"
             if failure.reason not in GONE:
                 raise
-    reason = "needs a pull request in the repository, and a token with only Issues and Contents"
+    reason = "needs a pull request that the token cannot see: open one, and use a token with only Issues and Contents"
     if absent:  # The number of a discussion answers 404, too, so this proves nothing.
         reason += f". If #{absent[0]} is a pull request, GitHub answers 404 for such numbers"
     raise Skip(reason)

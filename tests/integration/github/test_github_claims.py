@@ -191,7 +191,7 @@ async def test_refused_move_of_an_unchanged_ref_never_falls_back_to_rest(
     monkeypatch.setattr(Requester, "graphql_query", refuse)
     with pytest.raises(failure) as caught:
         await world.github().perform(AdvanceClaim(head.released(1.0)))
-    assert (caught.value.reason, caught.value.text) == (reason, "No.")
+    assert (caught.value.reason, caught.value.text) == (reason, "GraphQL: No.")
     assert await world.asked("PATCH") == []
 
 

@@ -109,10 +109,14 @@ class Hub:
         return len(self._ask("GET", "requests"))
 
     def issues_asked_for(self) -> int:
-        """The number of requests for a new issue, successful or not."""
+        """The number of requests for a new issue, successful or not.
+
+        `enable` tests the token's permission with an empty request, which cannot create an issue.
+        """
         asked = (
             each["method"] == "POST" and each["path"].endswith(f"{self.repository}/issues")
             for each in self._ask("GET", "requests")
+            if each["body"] != "{}"
         )
         return sum(asked)
 

@@ -38,9 +38,10 @@ COMMIT = Step("the claim's commit", "POST", "/git/commits$")
 CLAIM = Step("the claim", "POST", "/git/refs$")
 CREATE = Step("the issue", "POST", "/issues$")
 COMMIT_FILED = Step("the commit that says filed", "POST", "/git/commits$", nth=2)
+# A node sends this request only within its deadline, which a busy machine misses under `QUICK_TAKEOVER`.
 SAY_FILED = Step("the claim says filed", "PATCH", "/git/refs/")
 WRITES = (COMMIT, CLAIM, CREATE, COMMIT_FILED, SAY_FILED)
-STEPS = (LIST, HIGHEST, *WRITES)
+STEPS = (LIST, HIGHEST, COMMIT, CLAIM, CREATE, COMMIT_FILED)
 BEFORE, AFTER, IN_FLIGHT = ("FLT-02", SILENCE), ("FLT-01", SILENCE), ("SLOW", ARRIVES)
 
 
@@ -82,6 +83,14 @@ def arrived(shop: Shop, step: Step) -> bool:
     )
 
 
+def has_lost_move(shop: Shop) -> bool:
+    asked = shop.hub.steer("/requests", method="GET")
+    node_id = shop.github.get("").json()["node_id"]
+    return any(
+        each["switch"] and "updateRefs" in each["body"] and node_id in each["body"] for each in asked
+    )
+
+
 @pytest.mark.long
 def test_node_killed_before_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
     assert (
@@ -97,6 +106,12 @@ def test_node_killed_after_any_step_creates_one_issue(hub: Hub, tmp_path: Path) 
 
 
 @pytest.mark.long
+def test_node_killed_while_it_records_its_issue_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
+    stories = {"before": killed_at(SAY_FILED, BEFORE), "after": killed_at(SAY_FILED, AFTER)}
+    assert tell(hub, tmp_path, stories) == []
+
+
+@pytest.mark.long
 def test_delayed_write_of_a_dead_node_causes_no_second_issue(hub: Hub, tmp_path: Path) -> None:
     stories = {step.name: killed_at(step, IN_FLIGHT) for step in WRITES}
     assert tell(hub, tmp_path, stories, PATIENT_TAKEOVER) == []
@@ -106,9 +121,17 @@ def test_delayed_write_of_a_dead_node_causes_no_second_issue(hub: Hub, tmp_path:
 def test_node_killed_at_several_steps_in_turn_creates_one_issue(shop: Shop, start: Start) -> None:
     node = start(QUICK_TAKEOVER)
     stop_at(shop, COMMIT, AFTER, lambda: node.report(*[error(1)] * 3))
-    for step in (CLAIM, CREATE, SAY_FILED):
+    for step in (CLAIM, CREATE):
         node.kill()
         stop_at(shop, step, AFTER, node.start)
+    node.kill()
+    # A restarted node does not hold the claim, so it records the issue through GraphQL.
+    shop.hub.fault("FLT-01", path="/graphql", seconds=SILENCE)
+    try:
+        node.start()
+        eventually(lambda: has_lost_move(shop), "the move of the claim")
+    finally:
+        shop.hub.calm()
     node.restart()
     assert_one(shop, node, 3)
 

@@ -8,10 +8,10 @@ Source lines, absolute paths and values in messages are never hashed, except an 
 libraries if the program has frames of its own. A line number counts only in a Rust panic that names no function, and a
 column only in a function whose name was minified.
 
-The chain runs from the exception that was raised to its explicit causes (`raise … from …`), and then to contexts. The
-last cause is the *root exception*, which says where the error is. If it has no frame of the program, the nearest
-exception before it that has one says so. A context only counts with its type, because the program was already handling
-it. Each member of a group has a chain of its own, and equal members count once.
+The chain runs from the exception that was raised to its causes, and then to contexts. A cause follows `raise … from`,
+or is a context that `handlers` recognises. The last cause is the *root exception*, which says where the error is. If it
+has no frame of the program, the nearest exception before it that has one says so. A context only counts with its type,
+because the program was already handling it. Each member of a group has its own chain, and equal members count once.
 
 Messages are redacted first, so a record and its redacted copy have the same name.
 """
@@ -36,6 +36,7 @@ from aggregator.signature import browsers, minified
 from aggregator.signature.ci_title import make_ci_title
 from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
+from aggregator.signature.handlers import find_link
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.source import has_format, replace_words
 from aggregator.signature.title import make_title, name_file, name_place
@@ -99,7 +100,7 @@ class Signed(msgspec.Struct, frozen=True):
 class Chain(NamedTuple):
     """Exceptions of a record, by index."""
 
-    causes: list[int]  # the exception itself and its explicit causes; the root exception is the last
+    causes: list[int]  # the exception itself and its causes; the root exception is the last
     contexts: list[int]
     members: list["Chain"]  # of all groups among them
 
@@ -228,7 +229,7 @@ def find_chain(exceptions: list[ExceptionInfo], start: int = 0) -> Chain:
             if exception.link == "member":
                 chain.members.append(find_chain(exceptions, index))
             else:
-                links.setdefault(exception.link or "context", index)
+                links.setdefault(find_link(exceptions, index), index)
         here = links.get("cause", links.get("context"))
         if here is not None:
             is_cause = "cause" in links and not chain.contexts

@@ -9,6 +9,7 @@ from aggregator.output import ray
 from aggregator.output.dask import read_repr
 from aggregator.output.vllm import DEAD_ENGINE
 from aggregator.records.record import ErrorRecord, bare_name, parse_traceback
+from aggregator.signature.handlers import find_link
 
 RAY_MESSAGES = 4  # Only this many messages of a record are parsed, so that it costs little.
 
@@ -24,6 +25,7 @@ _WRAPPERS = frozenset(
     TypeInitializationException UncheckedExecutionException UndeclaredThrowableException UserCodeException
     """.split()  # noqa: SIM905
 )
+_CANCELLATIONS = ("CancelledError", "Cancelled")
 _FIXED_TEXT = re.compile(
     r"(?i)\A(?:unhandled errors in a TaskGroup|Exceptions from Trio nursery|multiple (?:errors|exceptions)"
     r"|All promises were rejected|One or more errors occurred|(?:Request processing|Handler dispatch) failed"
@@ -133,13 +135,17 @@ def find_telling(record: ErrorRecord) -> int:
     while inner := [
         number
         for number in range(index + 1, len(exceptions))
-        if exceptions[number].parent == index and exceptions[number].link in ("cause", "member")
+        if exceptions[number].parent == index and find_link(exceptions, number) != "context"
     ]:
         first, message = exceptions[inner[0]], record.message_of(index)
         is_only_member = first.link == "member" and len(inner) == 1
         repeats_cause = bare_name(message.partition(": ")[0]) == bare_name(first.type)
         is_wrapper = bare_name(exceptions[index].type) in _WRAPPERS or _FIXED_TEXT.match(message)
         is_silent = not message and (first.link == "member" or record.message_of(inner[0]))
+        if (
+            bare_name(first.type) in _CANCELLATIONS
+        ):  # A time limit says more than the cancellation that it causes.
+            break
         if not (is_only_member or repeats_cause or is_wrapper or is_silent):
             break
         index = inner[0]

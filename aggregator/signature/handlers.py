@@ -1,0 +1,57 @@
+"""Tells when an exception that was raised without `from` wraps the exception that its handler had caught.
+
+Python links the two as it links any crash in an `except` block. But `except Exception: raise HTTPException(500)` hides
+every bug below it behind one name, so the caught exception must count as a cause. Only stack traces and their source
+lines decide, because the library, the SDKs and printed tracebacks all have them.
+"""
+
+import re
+
+from aggregator.records.record import ExceptionInfo, Frame, Link, bare_name
+from aggregator.signature.frames import APP, place_of
+
+_RAISE = re.compile(r"raise[ (]++([\w.]{1,300}+)")
+_CYTHON = (
+    ".pyx",
+    ".pxi",
+    ".pxd",
+)  # These files have relative paths, so they look like the program's own.
+
+
+def find_link(exceptions: list[ExceptionInfo], index: int) -> Link:
+    """Return how `exceptions[index]` counts for its parent. A context that hides a bug of the program is a cause."""
+    caught = exceptions[index]
+    link = caught.link or "context"
+    if (
+        link == "context"
+        and is_raised_for(exceptions[caught.parent], caught)
+        and _has_own_callee(caught)
+    ):
+        return "cause"
+    return link
+
+
+def is_raised_for(raised: ExceptionInfo, caught: ExceptionInfo) -> bool:
+    """Return whether the function that has caught one exception has raised the other one on purpose."""
+    if not raised.frames or not caught.frames:
+        return False
+    frame, handler = raised.frames[-1], caught.frames[0]
+    if (frame.file, frame.function) != (handler.file, handler.function):
+        return False
+    # The type differs if the statement itself has crashed, as in `raise Refused(error.reason)`.
+    statement = _RAISE.match(frame.source.lstrip())
+    return bool(statement) and bare_name(raised.type) in statement[1].split(".")
+
+
+def _has_own_callee(caught: ExceptionInfo) -> bool:
+    """Without one, the handler only translates the exception of a library or of a lookup."""
+    handler = place_of(caught.frames[0])
+    # A comprehension has the place of its function, or no function, so all versions of Python give the same answer.
+    places = (place_of(frame) for frame in caught.frames[1:] if _is_written(frame))
+    return any(place.rank == APP and place.function and place != handler for place in places)
+
+
+def _is_written(frame: Frame) -> bool:
+    """Code that a library has generated, such as the `__init__` of a dataclass, has a file name like `<string>`."""
+    is_generated = frame.file.startswith("<") and not frame.file.startswith("<ipython")
+    return not is_generated and not frame.file.endswith(_CYTHON)

@@ -36,6 +36,7 @@ from aggregator.client.marks import (
     MARK,
     Catches,
     Mark,
+    expect_raise,
     find_report,
     inherit_report,
     read_mark,
@@ -159,6 +160,7 @@ class Client:
         key = self._worker.choose_key(
             (lines, _grouping(options, self._deployment), messages), user, may_fold
         )
+        will_raise = bool(place) and expect_raise(exception)
         record_id = self._worker.repeat(key, 1)
         if not record_id:
             capture = self._new_capture(message, type(exception).__qualname__, options, exception)
@@ -170,7 +172,7 @@ class Client:
                 ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
                 for each in zip(chain, messages, strict=True)
             ]
-            if place and is_raised_next(exception):
+            if will_raise or (place and is_raised_next(exception)):
                 capture.held_since = time.monotonic()
             _measure_disk_if_full(capture, messages)
             record_id = self._worker.put(key, capture)

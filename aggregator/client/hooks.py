@@ -27,6 +27,7 @@ from aggregator.client.killed_tasks import KilledTasks
 from aggregator.client.log_call import LogCall, find_exception
 from aggregator.client.look_ahead import shows_exception_next
 from aggregator.client.marks import (
+    expect_raise,
     find_report,
     has_line,
     inherit_report,
@@ -359,45 +360,62 @@ class Hooks:
                 return
             is_ahead = not is_stop(current) and shows_exception_next(writer or caller)
             exception = current if is_ahead else None
-        if exception is not None:
-            with contextlib.suppress(Exception):  # The class may refuse attributes.
-                mark_shown(exception, caller)
         options: dict[str, Any] = {
             "handled": not is_library(caller.f_code.co_filename),
             "extra": call.extra,
             "fields": call.fields,
             "logged_format": call.find_dependency_format(),
         }
-        failure = told if exception is None else exception
-        if (
-            not is_ahead
-            and failure is not None
-            and failure is sys.exc_info()[1]
-            and is_raised_next(failure)
-        ):
+        if exception is None:
+            self._report_text(call, told, caller, hook, options)
+            return
+        with contextlib.suppress(Exception):  # The class may refuse attributes.
+            mark_shown(exception, caller)
+        will_raise = expect_raise(exception)
+        if not is_ahead and (will_raise or (exception is sys.exception() and is_raised_next(exception))):
             options["held_since"], call.is_held = time.monotonic(), True
-        if exception is not None:
-            if call.needs_place(exception) and hook == "logging":
-                options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(caller)[:2])
-            self._report_exception(exception, call.text, hook, options)
-        elif told is not None and is_raised_again(told):
+        if will_raise and not is_raised_again(exception) and not watch_exit(exception):
+            options["handled"] = False  # The report stands for the exception that the handler raises.
+        if call.needs_place(exception) and hook == "logging":
+            options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(caller)[:2])
+        self._report_exception(exception, call.text, hook, options)
+
+    def _report_text(
+        self,
+        call: LogCall,
+        told: BaseException | None,
+        caller: FrameType,
+        hook: str,
+        options: dict[str, Any],
+    ) -> None:
+        """Report a call without an exception. `told` is the handled exception, if the text tells of it."""
+        failure = _find_caught_in(caller) if told is None else told
+        will_raise = failure is not None and expect_raise(failure)
+        if will_raise or (told is not None and told is sys.exception() and is_raised_next(told)):
+            options["held_since"], call.is_held = time.monotonic(), True
+        if told is not None and is_raised_again(told):
             with with_callers(told):
                 self._report_exception(told, call.text, hook, options | {"handled": False})
-        elif told is not None and (self._is_ignored(told) or find_report(told) or inherit_report(told)):
             return
-        elif told is not None and (line_id := take_line(told)):  # an inner handler has logged it
-            mark_line(told, line_id)
-        else:
-            line = Error(call.text).with_traceback(
-                TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
-            )
-            # A held line may still give way to its exception, so its record must not be due before that.
-            options["may_fold"] = not call.is_held
-            if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
-                options["message_format"] = options["logged_format"]
-            self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
-            if told is not None:
-                mark_line(told, find_report(line))
+        if told is not None and self._is_ignored(told):
+            return
+        # A mere sentence is about the failure only if its handler goes on to raise.
+        failure = failure if will_raise else told
+        if failure is not None and (find_report(failure) or inherit_report(failure)):
+            return
+        if failure is not None and (line_id := take_line(failure)):  # An earlier call has logged it.
+            mark_line(failure, line_id)
+            return
+        line = Error(call.text).with_traceback(
+            TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
+        )
+        # A held line may still give way to its exception, so its record must not be due before that.
+        options["may_fold"] = not call.is_held
+        if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
+            options["message_format"] = options["logged_format"]
+        self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
+        if failure is not None:
+            mark_line(failure, find_report(line))
 
     def _is_ignored(self, exception: BaseException) -> bool:
         return is_listed(exception, self.client.settings.ignore) or is_callers_mistake(exception)
@@ -440,6 +458,13 @@ class Hooks:
         if hook == "logging" and self.client.settings.log_lines:
             options["context"] = {"logged": text.partition("\n")[0]}
         self.capture(hook, exception, shown=(text, watch_exit(exception)), **options)
+
+
+def _find_caught_in(frame: FrameType) -> BaseException | None:
+    """Return the exception that this very function is handling, unless it is a stop."""
+    exception = sys.exception()
+    traceback = None if exception is None or is_stop(exception) else exception.__traceback__
+    return exception if traceback is not None and traceback.tb_frame is frame else None
 
 
 def _is_repeated(record: logging.LogRecord) -> bool:

@@ -35,7 +35,7 @@ def shows_exception_next(frame: FrameType) -> bool:
 @functools.lru_cache(maxsize=256)
 def _shows_exception_after(code: CodeType, offset: int) -> bool:
     instructions = _disassemble(code)
-    return _always_reaches(instructions, offset, set(_find_showing(instructions)))
+    return bool(_follow_paths(instructions, offset, set(_find_showing(instructions))))
 
 
 @functools.lru_cache(maxsize=256)
@@ -43,7 +43,39 @@ def ends_handling(code: CodeType, offset: int) -> bool:
     """Whether the `except` block around this offset ends without a `raise`."""
     instructions = _disassemble(code)
     ends = {each.offset for each in instructions if each.opname == "POP_EXCEPT"}
-    return _always_reaches(instructions, offset, ends)
+    return bool(_follow_paths(instructions, offset, ends))
+
+
+@functools.lru_cache(maxsize=256)
+def list_raises_after(code: CodeType, offset: int) -> frozenset[int]:
+    """If the `except` block around this offset always goes on to a `raise`, return the offsets of these statements."""
+    instructions = _disassemble(code)
+    return frozenset(_follow_paths(instructions, offset, _find_linking_raises(instructions)))
+
+
+@functools.lru_cache(maxsize=256)
+def list_unconditional_raises(code: CodeType) -> frozenset[int]:
+    """Return the offsets of the `raise` statements in those `except` blocks that always end with one."""
+    instructions = _disassemble(code)
+    starts: list[int] = []
+    for before, each in pairwise(instructions):
+        if each.opname == "PUSH_EXC_INFO":
+            starts.append(each.offset)
+        elif (
+            before.opname == "CHECK_EXC_MATCH"
+        ):  # The jump skips the block, perhaps to a bare `except:`.
+            starts += each.offset, each.argval - 1
+    raises = _find_linking_raises(instructions)
+    return frozenset(offset for start in starts for offset in _follow_paths(instructions, start, raises))
+
+
+def _find_linking_raises(instructions: list[Instruction]) -> set[int]:
+    """`raise … from None` is left out, because it disowns the exception that was caught."""
+    return {
+        each.offset
+        for before, each in pairwise(instructions)
+        if each.opname == "RAISE_VARARGS" and not (each.arg == 2 and before.argrepr == "None")
+    }
 
 
 def _disassemble(code: CodeType) -> list[Instruction]:
@@ -53,26 +85,26 @@ def _disassemble(code: CodeType) -> list[Instruction]:
     ]
 
 
-def _always_reaches(instructions: list[Instruction], start: int, goals: Container[int]) -> bool:
-    """Whether each path after the offset `start` reaches one of the offsets in `goals` before it leaves the block."""
+def _follow_paths(instructions: list[Instruction], start: int, goals: Container[int]) -> set[int]:
+    """Return the `goals` at which the paths after the offset `start` end, or none if a path leaves the block first."""
     indexes = {each.offset: index for index, each in enumerate(instructions)}
     pending = [sum(each.offset <= start for each in instructions)]
     seen: set[int] = set()
-    has_goal = False
+    reached: set[int] = set()
     while pending:
         if (index := pending.pop()) in seen:
             continue
         seen.add(index)
         if index < len(instructions) and instructions[index].offset in goals:
-            has_goal = True
+            reached.add(instructions[index].offset)
             continue
         if index == len(instructions) or (name := instructions[index].opname) in _LEAVES:
-            return False
+            return set()
         if "JUMP" in name or name in ("FOR_ITER", "SEND"):
             pending.append(indexes[instructions[index].argval])
         if not name.startswith("JUMP") or "_IF_" in name:
             pending.append(index + 1)
-    return has_goal
+    return reached
 
 
 def _find_showing(instructions: list[Instruction]) -> Iterator[int]:

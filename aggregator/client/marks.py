@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from dis import opmap
 
 from aggregator.client.capture import members_of
-from aggregator.client.look_ahead import ends_handling
+from aggregator.client.look_ahead import ends_handling, list_raises_after, list_unconditional_raises
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,6 +25,13 @@ MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook
 WRAPPED = "__aggregator_wrapped__"  # a wrapper has inherited its report
 LINE = "__aggregator_line_id__"
 SHOWN = "__aggregator_shown__"  # It names the handler and the function that have logged or printed the exception.
+RAISES = (
+    "__aggregator_raises__"  # It names the handler, and the `raise` statements that follow its report.
+)
+
+_RAISE = opmap["RAISE_VARARGS"]
+# Python itself raises these at a `raise` instruction: for an `assert`, and for a value that is no exception.
+_IMPLICIT = (AssertionError, TypeError)
 
 
 class Catches:
@@ -126,13 +134,33 @@ def is_shown_by(exception: BaseException, caller: FrameType) -> bool:
     return function == id(caller.f_code) or traceback.tb_frame is caller
 
 
+def expect_raise(exception: BaseException) -> bool:
+    """Return whether the running handler of `exception` is certain to end with a `raise`, and mark it if so."""
+    traceback = exception.__traceback__
+    if traceback is None or exception is not sys.exception():
+        return False
+    code, offset = traceback.tb_frame.f_code, traceback.tb_frame.f_lasti
+    # Most handlers raise nothing, and the search in the bytes is far quicker than the cache.
+    if _RAISE not in code.co_code[offset::2] or not (raises := list_raises_after(code, offset)):
+        return False
+    if _read(exception, RAISES, (0, None))[1] is raises:  # The same call has caught the object again.
+        mark_line(exception, "")
+    with contextlib.suppress(Exception):  # The class may refuse attributes.
+        object.__setattr__(exception, RAISES, (id(traceback), raises))
+    return True
+
+
 def has_line(exception: BaseException) -> bool:
     return bool(_read(exception, LINE, ""))
 
 
 def take_line(wrapper: BaseException) -> str:
-    """Remove the mark of `mark_line` from a cause of `wrapper`. Returns its id, or ""."""
-    for cause in _list_causes(wrapper):
+    """Remove the mark of `mark_line` from a cause of `wrapper`, or from an exception that was raised again.
+
+    Returns its id, or "".
+    """
+    is_raised_again = _read(wrapper, RAISES, None) is not None
+    for cause in (wrapper, *_list_causes(wrapper)) if is_raised_again else _list_causes(wrapper):
         if record_id := _read(cause, LINE, ""):
             mark_line(cause, "")
             return record_id
@@ -142,10 +170,31 @@ def take_line(wrapper: BaseException) -> str:
 def _list_causes(wrapper: BaseException) -> Iterator[BaseException]:
     """They end at a group, because its members are failures of their own."""
     seen = {id(wrapper)}
-    while (cause := wrapper.__cause__) is not None and id(cause) not in seen and not members_of(wrapper):
+    while (
+        (cause := _find_wrapped(wrapper)) is not None
+        and id(cause) not in seen
+        and not members_of(wrapper)
+    ):
         yield cause
         seen.add(id(cause))
         wrapper = cause
+
+
+def _find_wrapped(wrapper: BaseException) -> BaseException | None:
+    """Return the cause, or the exception whose handler has raised `wrapper` unconditionally and without `from`."""
+    caught, last = wrapper.__context__, wrapper.__traceback__
+    if caught is None or last is None or wrapper.__suppress_context__:
+        return wrapper.__cause__
+    while last.tb_next is not None:
+        last = last.tb_next
+    code, handler = last.tb_frame.f_code, caught.__traceback__
+    if handler is None or handler.tb_frame is not last.tb_frame:
+        return None
+    if type(wrapper) in _IMPLICIT and type(wrapper).__name__ not in code.co_names:
+        return None
+    reporter, raises = _read(caught, RAISES, (0, ()))
+    is_expected = reporter == id(handler) and last.tb_lasti in raises
+    return caught if is_expected or last.tb_lasti in list_unconditional_raises(code) else None
 
 
 def read_mark(exception: BaseException) -> tuple[str, int]:

@@ -201,11 +201,17 @@ class Frameworks:
             given = record.get("template") or call.get("message")
             template = given if isinstance(given, str) else ""
             arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
+            fields = {  # They have the names that `logging` gives them.
+                "msg": call.get("message"),
+                "levelno": record["level"].no,
+                "funcName": record.get("function"),
+                "lineno": record.get("line"),
+            }
             with self._hooks.log_error(
                 record["message"],
                 template,
                 record["exception"],
-                {**record.get("extra", {}), "msg": call.get("message"), "levelno": record["level"].no},
+                {**record.get("extra", {}), **fields},
                 is_new,
                 arguments=arguments,
             ):

@@ -17,7 +17,9 @@ import time
 from traceback import TracebackException
 from types import TracebackType
 
+from aggregator.client.authors.follow_ups import FollowUps
 from aggregator.client.authors.formats import find_format
+from aggregator.client.authors.places import find_place
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
 from aggregator.client.hosts import uwsgi
@@ -128,6 +130,7 @@ class Hooks:
         self.killed_tasks = KilledTasks(client.report, lambda: client.settings)
         self._frameworks = Frameworks(self)
         self._logged = LoggedMessage()
+        self._follow_ups = FollowUps()
         self._uvicorn_failed = float("-inf")  # when uvicorn last logged an error, in monotonic seconds
         self._crash: BaseException | None = None  # a hook has seen it
         self._skipped_lines: dict[str, str] = {}  # Each logger has one regular expression.
@@ -366,8 +369,10 @@ class Hooks:
             "fields": call.fields,
             "logged_format": call.find_dependency_format(),
         }
+        if options["logged_format"] is not None and self._is_follow_up(call.text, exception, caller):
+            return
         if exception is None:
-            self._report_text(call, told, caller, hook, options)
+            self._report_text(call, told, find_place(caller, call.extra), hook, options)
             return
         with contextlib.suppress(Exception):  # The class may refuse attributes.
             mark_shown(exception, caller)
@@ -377,19 +382,20 @@ class Hooks:
         if will_raise and not is_raised_again(exception) and not watch_exit(exception):
             options["handled"] = False  # The report stands for the exception that the handler raises.
         if call.needs_place(exception) and hook == "logging":
-            options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(caller)[:2])
+            place = find_place(caller, call.extra)
+            options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(place)[:2])
         self._report_exception(exception, call.text, hook, options)
 
     def _report_text(
         self,
         call: LogCall,
         told: BaseException | None,
-        caller: FrameType,
+        place: FrameType,
         hook: str,
         options: dict[str, Any],
     ) -> None:
         """Report a call without an exception. `told` is the handled exception, if the text tells of it."""
-        failure = _find_caught_in(caller) if told is None else told
+        failure = _find_caught_in(place) if told is None else told
         will_raise = failure is not None and expect_raise(failure)
         if will_raise or (told is not None and told is sys.exception() and is_raised_next(told)):
             options["held_since"], call.is_held = time.monotonic(), True
@@ -406,16 +412,23 @@ class Hooks:
         if failure is not None and (line_id := take_line(failure)):  # An earlier call has logged it.
             mark_line(failure, line_id)
             return
-        line = Error(call.text).with_traceback(
-            TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
-        )
+        line = Error(call.text).with_traceback(TracebackType(None, place, place.f_lasti, place.f_lineno))
         # A held line may still give way to its exception, so its record must not be due before that.
         options["may_fold"] = not call.is_held
         if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
             options["message_format"] = options["logged_format"]
-        self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
+        self.capture(hook, line, fingerprint=call.make_fingerprint(place), **options)
         if failure is not None:
             mark_line(failure, find_report(line))
+
+    def _is_follow_up(self, text: str, exception: BaseException | None, caller: FrameType) -> bool:
+        """Note an error that a dependency logs. Return whether it only sums up the exception of the previous one."""
+        package = str(caller.f_globals.get("__name__")).partition(".")[0]
+        if exception is None:
+            return self._follow_ups.take(package, text, time.monotonic())
+        if not is_stop(exception):  # Nothing reports a stop, so a sentence about it stays an error.
+            self._follow_ups.add(package, exception, time.monotonic())
+        return False
 
     def _is_ignored(self, exception: BaseException) -> bool:
         return is_listed(exception, self.client.settings.ignore) or is_callers_mistake(exception)

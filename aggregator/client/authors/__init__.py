@@ -1,4 +1,4 @@
-"""Tells whether the program or a dependency wrote a log line.
+"""Tells who wrote a log line: the program or a dependency, and which of their functions.
 
 The node publishes only the format string of a dependency's line. See `aggregator.records.dependency_logs`.
 """

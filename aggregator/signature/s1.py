@@ -41,7 +41,12 @@ from aggregator.signature.message import READ, make_template
 from aggregator.signature.source import has_format, replace_words
 from aggregator.signature.title import make_title, name_file, name_place
 from aggregator.signature.top_level import without_top_level
-from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
+from aggregator.signature.wrappers import (
+    find_telling,
+    unwrap_celery,
+    unwrap_notebook,
+    with_worker_frames,
+)
 from aggregator.steps import Slowly, finish
 from aggregator.text import one_line
 
@@ -176,7 +181,7 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
     yield
     if (outline := outline_message(record)) != record.message:  # Titles leave the fleet.
         record = msgspec.structs.replace(record, message=outline)
-    title, where = _choose_title(unwrap_celery(record), described)
+    title, where = _choose_title(unwrap_notebook(unwrap_celery(record)), described)
     return Signed(name, group, title, related_key, where), described
 
 
@@ -186,9 +191,12 @@ def _choose_title(record: ErrorRecord, described: Description) -> tuple[str, str
         return make_ci_title(record.type_name, record.message), ""
     if is_fault(record):  # The message is the evidence, which differs between reports.
         return clip(one_line(redact_public(record.type_name)), TITLE_BYTES), ""
-    index, place = find_telling(record), described.place
+    place = described.place
+    index = find_telling(record, name_place(place.shown_module, place.function))
     kind = record.exceptions[index].type if index else record.type_name
-    if index and (path := locate(record, find_chain(record.exceptions, index))[1]):
+    # A context may give the title its words, but it does not say where the error is.
+    is_cause = index and index not in find_chain(record.exceptions).contexts
+    if is_cause and (path := locate(record, find_chain(record.exceptions, index))[1]):
         place = path[-1] if path[-1].rank >= place.rank else place
     message, where = _without_values(record, index, "…"), name_place(place.shown_module, place.function)
     if broken := _find_broken_file(kind, message):

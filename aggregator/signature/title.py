@@ -126,6 +126,13 @@ _PROGRAM_FILE = re.compile(
     r"\A/?[A-Za-z_][A-Za-z_.\-]{0,30}\.(?:txt|json|ya?ml|toml|ini|cfg|conf|env|lock|xml|html|css|py|[cm]?js|[jt]sx?|sh|sql"
     r"|so|dll|exe|jar|sock|pid|md)\Z"
 )
+# A quoted name at the end, and the last words before it: `has no attribute 'pin'` or `(reading 'street')`.
+# The last field of a log line, as in `, host: "shop"`, is not such a name.
+_FINAL_NAME = re.compile(
+    r"(?<!\S)(?:(?P<open>\([a-z]{1,12}+ )|(?:[a-z]{1,12}+ ){1,3}(?:[a-z]{1,12}+: )?)"
+    r"(?P<name>['\"`\u02cb\u2018][^\W\d][\w.]{0,39}+['\"`\u02cb\u2019])(?(open)\))\Z"
+)
+_START_CHARS = 12  # A message keeps at least this much of its beginning before such a name.
 _SAME = re.compile(r"<n>(?:[\-_/+]<n>)+")
 
 
@@ -140,24 +147,48 @@ def make_title(type_name: str, message: str, place: str, status: str = "") -> st
     return title if status in title else _compose(type_name, message, place, f"HTTP {status}: ")
 
 
+def is_cut_before(type_name: str, message: str, part: str, place: str) -> bool:
+    """Return whether the title for `message` ends before it has shown the first words of `part` of that message."""
+    title = _compose(type_name, message, place, "")
+    if _write_message(part)[:PART_CHARS] in title:
+        return False
+    text = _write_message(message)
+    # A title may also lack the part because that begins in a later line.
+    return text not in title or text == _write_message(message.partition(part)[0])
+
+
 def _compose(type_name: str, message: str, place: str, start: str) -> str:
     is_command = " " in type_name and not place  # `backup.sh failed`, as `aggregator exec` says
     name = type_name if is_command else _name_type(type_name)
     kind = _cut(_escape_name(name) or "Error", COMMAND_CHARS if is_command else PART_CHARS)
     end = f" in {place}" if place else ""
-    message = message.replace("%40", "@")  # an e-mail address from a URL
-    text = _replace_values(_choose_words((find_words(message) or message)[:READ]), with_paths=is_command)
-    text = (start + one_line(hide_personal(text) if _MAY_BE_PERSONAL.search(text) else text)).rstrip(
-        ".:;, "
-    )
+    text = (start + _write_message(message, with_paths=is_command)).rstrip(".:;, ")
     if not text:
         return _cut_bytes(f"{kind}{end}")
     room = min(MESSAGE_CHARS, BYTES - len(kind) - len(end) - 2)
-    title = f"{kind}: {_cut(text, room)}{end}"
+    title = f"{kind}: {_cut_message(text, room)}{end}"
     while len(title.encode()) > BYTES and room > 1:
         room -= 1
-        title = f"{kind}: {_cut(text, room)}{end}"
+        title = f"{kind}: {_cut_message(text, room)}{end}"
     return _cut_bytes(title)
+
+
+def _write_message(message: str, with_paths: bool = False) -> str:
+    """Return the message as a title shows it. A long text has its end only if that is a quoted name."""
+    message = message.replace("%40", "@")  # an e-mail address from a URL
+    words = _choose_words((find_words(message) or message)[:READ])
+    has_name = _FINAL_NAME.search(words.rstrip(".")[-MESSAGE_CHARS:])
+    text = _replace_values(words, with_paths=with_paths, chars=READ if has_name else MESSAGE_CHARS)
+    return one_line(hide_personal(text) if _MAY_BE_PERSONAL.search(text) else text).rstrip(".:;, ")
+
+
+def _cut_message(text: str, size: int) -> str:
+    """Like `_cut`, but it keeps a quoted name at the end, which is often all that tells two errors apart."""
+    final = _FINAL_NAME.search(text, max(0, len(text) - MESSAGE_CHARS)) if len(text) > size else None
+    for ending in (final[0], final["name"]) if final else ():
+        if (room := size - len(ending) - 1) >= _START_CHARS:
+            return f"{_cut(text, room)} {ending}"
+    return _cut(text, size)
 
 
 @lru_cache(maxsize=1_024)
@@ -238,17 +269,19 @@ def _join_first_lines(message: str) -> str:
     return text
 
 
-def _replace_values(text: str, with_quotes: bool = True, with_paths: bool = False) -> str:
-    """`with_paths`: short paths stay, because a command without them says little."""
+def _replace_values(
+    text: str, with_quotes: bool = True, with_paths: bool = False, chars: int = MESSAGE_CHARS
+) -> str:
+    """The result may end after `chars` characters. `with_paths` keeps short paths, which a command needs."""
     title, end = "", 0
     for value in find_values(text, with_quotes):
         is_path = with_paths and value.rule in ("path", "quoted") and len(value.text) <= PART_CHARS
         is_kept = is_path and _SHORT_PATH.fullmatch(value.text)
         title += text[end : value.start] + (value.text if is_kept else _replace_value(text, value))
         end = value.end
-        if len(title) > MESSAGE_CHARS:  # the rest would be cut off
+        if len(title) > chars:  # the rest would be cut off
             break
-    title += text[end : end + MESSAGE_CHARS + 1]
+    title += text[end : end + chars + 1]
     return title.replace("<host>:<n>", "<host>").replace("<n> <n> <n>", N)
 
 

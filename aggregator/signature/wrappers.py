@@ -7,9 +7,11 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.output import ray
 from aggregator.output.dask import read_repr
+from aggregator.output.line_ends import ESCAPES
 from aggregator.output.vllm import DEAD_ENGINE
 from aggregator.records.record import ErrorRecord, bare_name, parse_traceback
-from aggregator.signature.handlers import find_link
+from aggregator.signature.handlers import find_link, is_raised_for
+from aggregator.signature.title import READ, is_cut_before
 
 RAY_MESSAGES = 4  # Only this many messages of a record are parsed, so that it costs little.
 
@@ -26,6 +28,12 @@ _WRAPPERS = frozenset(
     """.split()  # noqa: SIM905
 )
 _CANCELLATIONS = ("CancelledError", "Cancelled")
+# Such a type is itself the reason: `ReadTimeout: timed out` says more than its cause `TimeoutError: timed out`.
+_NETWORK_FAILURE = re.compile(r"Connect|Timeout|SSL|Proxy")
+_LETTER = re.compile(r"[^\W\d_]")
+_NOTEBOOK_RUNNERS = ("PapermillExecutionError", "CellExecutionError")
+# IPython writes the type above each traceback. A syntax error has no traceback.
+_CELL_TYPE = re.compile(r"^(\w{1,99}+)(?= {1,99}+Traceback \(most|(?<=Error):)", re.MULTILINE)
 _FIXED_TEXT = re.compile(
     r"(?i)\A(?:unhandled errors in a TaskGroup|Exceptions from Trio nursery|multiple (?:errors|exceptions)"
     r"|All promises were rejected|One or more errors occurred|(?:Request processing|Handler dispatch) failed"
@@ -127,26 +135,62 @@ def unwrap_celery(record: ErrorRecord) -> ErrorRecord:
     return replace(record, type=type, message=message, messages=messages, exceptions=trace.exceptions)
 
 
-def find_telling(record: ErrorRecord) -> int:
-    """The index of the outermost exception that says what failed."""
+def unwrap_notebook(record: ErrorRecord) -> ErrorRecord:
+    """The exception of the cell whose traceback papermill or nbclient quotes. Only the title uses it."""
+    if not record.exceptions or bare_name(record.type_name) not in _NOTEBOOK_RUNNERS:
+        return record
+    text = ESCAPES.sub("", record.message)
+    if not (kinds := _CELL_TYPE.findall(text)):
+        return record
+    _, found, message = text.rpartition(f"\n{kinds[-1]}:")  # A very long traceback has lost this line.
+    exception = replace(record.exceptions[0], type=kinds[-1])
+    return replace(
+        record, type=kinds[-1], message=message.strip() if found else "", exceptions=[exception]
+    )
+
+
+def find_telling(record: ErrorRecord, where: str = "") -> int:
+    """The index of the outermost exception that says what failed. `where` is the place that ends its title."""
     exceptions, index = record.exceptions, 0
-    if len(exceptions) < 2:
-        return 0
     while inner := [
-        number
-        for number in range(index + 1, len(exceptions))
-        if exceptions[number].parent == index and find_link(exceptions, number) != "context"
+        each for each in range(index + 1, len(exceptions)) if exceptions[each].parent == index
     ]:
-        first, message = exceptions[inner[0]], record.message_of(index)
-        is_only_member = first.link == "member" and len(inner) == 1
-        repeats_cause = bare_name(message.partition(": ")[0]) == bare_name(first.type)
-        is_wrapper = bare_name(exceptions[index].type) in _WRAPPERS or _FIXED_TEXT.match(message)
-        is_silent = not message and (first.link == "member" or record.message_of(inner[0]))
-        if (
-            bare_name(first.type) in _CANCELLATIONS
-        ):  # A time limit says more than the cancellation that it causes.
-            break
-        if not (is_only_member or repeats_cause or is_wrapper or is_silent):
+        # A group that was raised in a handler has a context beside its members.
+        inner = [each for each in inner if find_link(exceptions, each) != "context"] or inner
+        if not _gives_way(record, index, inner, where):
             break
         index = inner[0]
     return index
+
+
+def _gives_way(record: ErrorRecord, index: int, inner: list[int], where: str) -> bool:
+    """Whether the first of the `inner` exceptions gives a better title than the exception at `index`."""
+    outer, first = record.exceptions[index], record.exceptions[inner[0]]
+    message, reason = record.message_of(index), record.message_of(inner[0])
+    if find_link(record.exceptions, inner[0]) == "context":
+        return is_raised_for(outer, first) and _buries_reason(
+            outer.type, message, first.type, reason, where
+        )
+    if first.link == "member" and (len(inner) == 1 or not message):
+        return True
+    if (
+        bare_name(first.type) in _CANCELLATIONS
+    ):  # A time limit says more than the cancellation that it causes.
+        return False
+    repeats_type = bare_name(message.partition(": ")[0]) == bare_name(first.type)
+    is_wrapper = bare_name(outer.type) in _WRAPPERS or _FIXED_TEXT.match(message)
+    is_silent = not message and reason
+    if repeats_type or is_wrapper or is_silent:
+        return True
+    return first.link != "member" and _buries_reason(outer.type, message, first.type, reason, where)
+
+
+def _buries_reason(kind: str, message: str, inner_kind: str, reason: str, where: str) -> bool:
+    """Whether a message only repeats the `reason` of an inner exception, or has it where a title cannot show it."""
+    reason = reason.strip()
+    before, found, after = message.partition(reason) if _LETTER.search(reason) else ("", "", "")
+    if not found:
+        return False
+    if not _LETTER.search((before + after).replace(bare_name(inner_kind), "")):
+        return not _NETWORK_FAILURE.search(kind)
+    return is_cut_before(kind, message[: len(before) + 2 * READ], reason[:READ], where)

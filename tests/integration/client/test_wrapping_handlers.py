@@ -112,7 +112,7 @@ with open("FOLDER/others", "w") as others:
 """
 TITLES = {
     "fixed_text": ["Refused: no weight in program.measure", "Refused: no weight in program.weigh"],
-    "same_text": ["Refused: 'grams' in program.weigh", "Refused: 'inches' in program.measure"],
+    "same_text": ["KeyError: 'grams' in program.weigh", "KeyError: 'inches' in program.measure"],
     "factory": ["Refused: no weight in program.measure", "Refused: no weight in program.weigh"],
     "anyio_limit": ["TimeoutError in program.export", "TimeoutError in program.resize"],
     "trio_limit": ["TimeoutError in program.export", "TimeoutError in program.resize"],

@@ -1,7 +1,7 @@
-"""Patterns make one error of messages that differ in a word.
+"""Patterns make one error of messages that differ in a word, or that quote free text.
 
-Reading order: `statement`, `words`, `book`, `learning`, `members` and `aggregator.issues.patterns.pattern_plan` (the
-decisions).
+Reading order: `statement`, `words`, `free_text`, `book`, `learning`, `members` and
+`aggregator.issues.patterns.pattern_plan` (the decisions).
 """
 
 from aggregator.upgrade.names import serve_old_paths

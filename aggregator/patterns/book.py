@@ -3,17 +3,21 @@
 from collections import Counter
 from collections.abc import Iterable
 
+from aggregator.patterns.free_text import match_open
 from aggregator.patterns.statement import Scope, Statement
 from aggregator.patterns.words import match_anywhere, match_whole
 from aggregator.rule import Rule
-from aggregator.state.patterns import Pattern
+from aggregator.state.patterns import Pattern, is_pattern
 
 
 def find_value(pattern: Pattern, statement: Statement) -> str | None:
     """The word that `*` stands for; None if the pattern does not match.
 
-    A learned pattern must match the whole message, because nobody has said that a longer one is the same bug.
+    A learned pattern must match the whole message, because nobody has said that a longer one is the same bug. Only an
+    open pattern matches any continuation. Its value is empty, because free text must not be shown as an example.
     """
+    if pattern.is_open:
+        return "" if _is_covered(pattern, statement) else None
     if pattern.is_learned:
         has_frames = pattern.frames in (statement.frames, statement.former_frames)
         if statement.is_fixed or pattern.service != statement.service or not has_frames:
@@ -22,6 +26,15 @@ def find_value(pattern: Pattern, statement: Statement) -> str | None:
     if pattern.service not in ("", statement.service):
         return None
     return match_anywhere(pattern.text, f"{statement.type}: {statement.message}")
+
+
+def _is_covered(pattern: Pattern, statement: Statement) -> bool:
+    if statement.is_fixed or pattern.scope != statement.scope:
+        return False
+    # Of two merged patterns, all nodes treat the one with the larger name as the member.
+    if is_pattern(statement.group) and statement.group <= pattern.name:
+        return False
+    return match_open(pattern.text, statement.message)
 
 
 def rank(pattern: Pattern) -> tuple[bool, int, str]:
@@ -47,7 +60,7 @@ class PatternBook:
         self._typed = [each for each in self.patterns if not each.is_learned]
         self._by_scope: dict[Scope, list[Pattern]] = {}
         for each in self.patterns[len(self._typed) :]:
-            self._by_scope.setdefault((each.service, each.frames), []).append(each)
+            self._by_scope.setdefault(each.scope, []).append(each)
 
     def find(self, statement: Statement) -> Pattern | None:
         """The one pattern to which an error belongs."""
@@ -67,7 +80,10 @@ class PatternBook:
     def _find_best(self, statement: Statement) -> Pattern | None:
         if statement.group in self.apart:
             return None
-        return next((each for each in self.find_all(statement) if not each.split), None)
+        found = self.find_all(statement)
+        best = next((each for each in found if not each.split), None)
+        # An open pattern must not merge the messages of an earlier pattern that was split.
+        return None if best and best.is_open and found[0].split else best
 
     def find_all(self, statement: Statement) -> list[Pattern]:
         """All that match, also those that were split."""

@@ -1,17 +1,20 @@
 """The statements of the errors that a node has seen, and a quick search for those that differ in one word.
 
 Such messages begin alike and end alike. So they are neighbours in a sorted list, and also in one that is sorted from
-the end. That needs far less memory than a key for each word.
+the end. That needs far less memory than a key for each word. Messages with free text only begin alike, so each
+of them needs just one key.
 """
 
 from bisect import bisect_left, insort
 from collections.abc import Callable, Container, Iterator
 
+from aggregator.patterns.free_text import FLOOD, make_flood_key
 from aggregator.patterns.statement import Scope, Statement
 from aggregator.patterns.words import OPEN_END, generalise, match_whole
 
 STATEMENTS = 20_000  # then the one that was seen longest ago is forgotten
 COMPARED = 500  # neighbours in one search
+LATEST = 2 * FLOOD  # This many statements are kept for each key of free text.
 _LAST = "\U0010ffff"
 
 
@@ -47,10 +50,15 @@ def _backwards(statement: Statement) -> str:
     return statement.message[::-1]
 
 
+def _hash_beginning(statement: Statement) -> int:
+    return hash((statement.scope, make_flood_key(statement.message)))
+
+
 class StatementIndex:
     def __init__(self) -> None:
         self._statements: dict[tuple[str, str], Statement] = {}  # by signature and service
         self._scopes: dict[Scope, tuple[_Sorted, _Sorted]] = {}
+        self._beginnings: dict[int, list[Statement]] = {}
 
     def all(self) -> list[Statement]:
         return list(self._statements.values())
@@ -69,6 +77,9 @@ class StatementIndex:
                 statement.scope, (_Sorted(_forwards), _Sorted(_backwards))
             ):
                 each.add(statement)
+            latest = self._beginnings.setdefault(_hash_beginning(statement), [])
+            latest.append(statement)
+            del latest[:-LATEST]
 
     def remove(self, statement: Statement) -> None:
         del self._statements[statement.signature, statement.service]
@@ -77,6 +88,9 @@ class StatementIndex:
                 each.remove(statement)
             if not self.count(statement.scope):
                 del self._scopes[statement.scope]
+            key = _hash_beginning(statement)
+            if latest := [each for each in self._beginnings.pop(key, ()) if each != statement]:
+                self._beginnings[key] = latest
 
     def keep(self, signatures: Container[str]) -> None:
         """Forget all other errors."""
@@ -86,6 +100,10 @@ class StatementIndex:
 
     def count(self, scope: Scope) -> int:
         return len(self._scopes[scope][0].statements) if scope in self._scopes else 0
+
+    def find_same_beginning(self, statement: Statement) -> list[Statement]:
+        """The `LATEST` statements of its scope that have its first words, the newest first."""
+        return self._beginnings.get(_hash_beginning(statement), [])[::-1]
 
     def find_alike(self, statement: Statement, least: int) -> Iterator[tuple[str, dict[str, Statement]]]:
         """Each text that this statement shares with others, and its `least` or more statements by value."""

@@ -1,10 +1,11 @@
-"""Makes patterns: from ten errors that differ in one word, or from an operator's text."""
+"""Makes patterns: from ten errors that differ in one word, from free text, or from an operator's text."""
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aggregator.counts.tally import clip
 from aggregator.patterns.book import PatternBook, would_end_rule
+from aggregator.patterns.free_text import FLOOD, make_open, make_open_text, make_open_title, match_open
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.statement import Statement
 from aggregator.rule import Rule
@@ -26,11 +27,14 @@ def learn(
     now: float,
     rules: Sequence[Rule] = (),
 ) -> tuple[Pattern, list[Statement]] | None:
-    """The pattern that a statement of the index completes, and its members. `is_free`: whether an error may join."""
+    """The pattern that a statement of the index completes, and its members. `is_free`: whether an error may join.
+
+    An open pattern keeps the beginning that most errors share, so the statement itself may not be among its members.
+    """
     if not statement.is_learnable or index.count(statement.scope) < ERRORS or not is_free(statement):
         return None
     for text, alike in index.find_alike(statement, ERRORS):
-        if len(text) > TEXT_CHARS or len(f"{statement.type}{text}".encode()) > TEXT_BYTES:
+        if _is_too_long(statement.type, text):
             continue
         members = {value: each for value, each in alike.items() if is_free(each)}
         if len(members) < ERRORS:
@@ -50,7 +54,27 @@ def learn(
                 int(now),
             )
             return pattern, list(members.values())
-    return None
+    return _learn_free_text(index.find_same_beginning(statement), is_free, now, rules)
+
+
+def _learn_free_text(
+    alike: Sequence[Statement], is_free: Callable[[Statement], bool], now: float, rules: Sequence[Rule]
+) -> tuple[Pattern, list[Statement]] | None:
+    if len(alike) < FLOOD or len(free := list(filter(is_free, alike))) < FLOOD:
+        return None
+    title = make_open_title([each.title for each in free[:FLOOD]])
+    free = [each for each in free if not would_end_rule(rules, each, title)]
+    if len(free) < FLOOD:
+        return None
+    first, text = free[0], make_open_text([each.message for each in free[:FLOOD]])
+    if _is_too_long(first.type, text):
+        return None
+    pattern = make_open(Pattern(text, title, first.service, first.type, first.frames, at=int(now)))
+    return pattern, [each for each in free if match_open(text, each.message)]
+
+
+def _is_too_long(kind: str, text: str) -> bool:
+    return len(text) > TEXT_CHARS or len(f"{kind}{text}".encode()) > TEXT_BYTES
 
 
 def has_room(book: PatternBook, service: str) -> bool:

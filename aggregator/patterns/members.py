@@ -39,7 +39,8 @@ def find_apart(shared: SharedState) -> set[str]:
 
 
 def is_member(shared: SharedState, group: str) -> bool:
-    return any(name != group for name in joined_patterns(shared, group))
+    """A pattern is a member only of a pattern with a smaller name. Patterns with larger names have joined it."""
+    return any(name < group or not is_pattern(group) for name in joined_patterns(shared, group))
 
 
 def is_free(shared: SharedState, book: PatternBook, apart: Container[str], statement: Statement) -> bool:
@@ -50,9 +51,10 @@ def is_free(shared: SharedState, book: PatternBook, apart: Container[str], state
 
 
 def as_statement(pattern: Pattern) -> Statement:
-    """A pattern is an error too, and may join a wider one of an operator."""
+    """A pattern is an error too, and may join a wider one that is open or an operator's."""
+    service, frames = pattern.scope
     return Statement(
-        pattern.name, pattern.name, pattern.title, pattern.service, pattern.type, "", pattern.text
+        pattern.name, pattern.name, pattern.title, service, pattern.type, frames, pattern.text
     )
 
 
@@ -81,10 +83,12 @@ def join_members(
             matches[statement] = pattern.name
         yield
     merges, added = dict[str, Decision](), Counter[str]()
+    declined_patterns = {group for group, _ in shared.subjects(kinds.SUPPRESS) if is_pattern(group)}
     for statement in filed_first(shared, matches):
         name, whole = matches[statement], canonical(shared, statement.group)
         if (
             whole in merges
+            or whole in declined_patterns
             or shared.find(kinds.MERGE, name, statement.group)
             or shared.read(kinds.MUTE, whole)
         ):

@@ -1,6 +1,7 @@
 """The words of a masked message: which of them may be values, and whether a pattern's text matches."""
 
 import re
+from collections.abc import Iterator
 from functools import lru_cache
 from unicodedata import normalize
 
@@ -40,6 +41,13 @@ class BadPattern(ValueError):
 def is_value(word: str) -> bool:
     """Codes and the names of exceptions say what went wrong, so they tell errors apart."""
     return Q not in word and not _PLACEHOLDER.sub("", word).isupper() and not _EXCEPTION.search(word)
+
+
+def find_word_ends(line: str) -> Iterator[int]:
+    """The position after each word. Placeholders and quoted texts are no words."""
+    for token in _TOKEN.finditer(line):
+        if token["word"] and any(map(str.isalpha, _PLACEHOLDER.sub("", token[0]))):
+            yield token.end()
 
 
 def generalise(message: str) -> dict[str, str]:

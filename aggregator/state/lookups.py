@@ -2,6 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
+from math import inf
 from typing import NamedTuple
 
 from aggregator.state import kinds
@@ -79,9 +80,16 @@ def joined_patterns(shared: SharedState, group: str) -> list[str]:
 
 
 def pattern_of(shared: SharedState, group: str) -> Pattern | None:
-    """The pattern that describes a group and all that are merged with it: an operator's latest, else a learned one."""
+    """The pattern that describes a group and all that are merged with it: an operator's latest, else a learned one.
+
+    Among learned patterns, the open one with the smallest name is the widest.
+    """
     found = filter(None, map(patterns_of(shared).get, joined_patterns(shared, group)))
-    return min(found, key=lambda each: (each.split, each.is_learned, -each.at), default=None)
+    return min(
+        found,
+        key=lambda each: (each.split, each.is_learned, -inf if each.is_open else -each.at),
+        default=None,
+    )
 
 
 def is_split(shared: SharedState, group: str) -> bool:

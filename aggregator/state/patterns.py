@@ -2,6 +2,10 @@
 
 A pattern's name sorts before every signature. So it stays the canonical name of its group while members join. The name
 of an operator's pattern also sorts before that of a learned one, which may join it.
+
+An open pattern has no `*`, and matches all messages with its beginning. Its `frames` end with a number, which
+`free_text.make_open` explains. Earlier releases store an open pattern and follow its merges, but they match no message
+with it, because no stack trace has such a hash.
 """
 
 from collections.abc import Iterator
@@ -17,6 +21,7 @@ PREFIX = "p1-"
 TEXT_CHARS = 800
 VALUES = 10
 VALUE_CHARS = 40
+BEFORE_NUMBER = "/"  # This separates the hash from the number in the `frames` of an open pattern.
 
 # A decision that no person made has version 1, and one of these for its origin. So it is the same on all nodes, and
 # ranks below the decision of any person, even one that a partition has hidden.
@@ -47,6 +52,15 @@ class Pattern(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def is_learned(self) -> bool:
         return bool(self.frames)
+
+    @property
+    def is_open(self) -> bool:
+        return BEFORE_NUMBER in self.frames
+
+    @property
+    def scope(self) -> tuple[str, str]:
+        """The service and the hash of the errors to which a learned pattern applies."""
+        return self.service, self.frames.partition(BEFORE_NUMBER)[0]
 
     def as_value(self) -> object:
         return msgspec.msgpack.decode(msgspec.msgpack.encode(self))

@@ -23,7 +23,7 @@ class Namer:
             return pattern.name, pattern.title, []
         self._index.add(statement)
         learned = learn(statement, self._index, lambda each: not self._book.find(each), 0)
-        if not learned or not has_room(self._book, service):
+        if not learned or statement not in learned[1] or not has_room(self._book, service):
             return signed.name, signed.title, []
         pattern, members = learned
         self._book = PatternBook([*self._book.patterns, pattern])

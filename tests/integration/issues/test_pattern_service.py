@@ -17,7 +17,7 @@ from aggregator.patterns.members import split_groups
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.signature import sign
 from aggregator.state import Fact, FactKey, IssueState, canonical, joined, kinds
-from aggregator.state.lookups import joined_patterns, patterns_of
+from aggregator.state.lookups import joined_patterns, pattern_of, patterns_of
 from aggregator.state.rules import Rule
 from node.cluster.light.pattern_offer import PatternOffer
 from node.config.schema import Client
@@ -25,6 +25,7 @@ from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, deliver, pack
 from node.patterns.service import DOUBT, PatternService
 from node.store.database import StoreError, Trouble
+from tests.free_text import make_phrases
 from tests.integration.counted import Counted
 from tests.integration.view import FixedClock
 from tests.names.entrances import through_sentry
@@ -321,3 +322,88 @@ async def test_light_nodes_hear_which_known_errors_a_rule_keeps_apart(nursery):
         excerpt = offer.find_edition().answer(ExcerptRequest(["inn"]))
         assert excerpt.may_be_apart(signature("probe")) == bool(rule)
         assert not excerpt.may_be_apart(signature(NAMES[0]))
+
+
+PHRASES = make_phrases(170)
+FREE = "cannot read the date {}"
+
+
+async def test_free_text_is_one_error_until_its_pattern_is_split():
+    node = await Node().start()
+    names = await node.report(PHRASES[:55], FREE)
+    assert names[50:] == [node.pattern] * 5
+    assert node.rows() == [55]
+    await node.order(split_groups(node.shared, node.pattern))
+    await node.report(PHRASES[55:110], FREE)
+    assert node.rows() == [5] + [1] * 105
+
+
+@pytest.mark.long
+async def test_open_pattern_leaves_out_muted_declined_and_ruled_errors():
+    node = await Node().start()
+    await node.order(
+        [
+            ("mute", signature(PHRASES[0], FREE), FOREVER),
+            ("suppress", f"{signature(PHRASES[1], FREE)} acme/inn", "NOT_PLANNED"),
+            *with_rule(PROBE),
+        ]
+    )
+    apart = [*PHRASES[:2], "of guest probe"]
+    await node.report(apart + PHRASES[2:51], FREE)
+    assert not patterns_of(node.shared)
+    await node.report(PHRASES[51:60] + apart, FREE)
+    await heal(node)
+    assert node.rows() == [58, 2, 2, 2]
+
+
+async def learn_narrow_patterns(node):
+    """Returns the names of four patterns with a star, and of one with an open end."""
+    for end in ("", " at noon", " at night", " in the morning"):
+        await node.report(NAMES[:11], FREE + end)
+    await node.report(PHRASES[:51], FREE.format("Sure! {}"))
+    assert node.rows() == [51, 11, 11, 11, 11]
+    return list(patterns_of(node.shared))
+
+
+@pytest.mark.long
+async def test_narrower_patterns_join_an_open_pattern_and_survive_its_split():
+    node, other = await Node().start(), await Node().start()
+    await learn_narrow_patterns(node)
+    await node.report(PHRASES[51:110], FREE)
+    await heal(node, other)
+    assert node.rows() == [154]
+    widest = pattern_of(other.shared, signature(NAMES[0], FREE))
+    assert (widest.name, widest.text) == (canonical(node.shared, widest.name), FREE.format("⋯"))
+    await node.order(split_groups(node.shared, widest.name))
+    await heal(node, other)
+    assert node.rows() == [51, 11, 11, 11, 11, 9] + [1] * 50
+
+
+@pytest.mark.long
+async def test_open_pattern_leaves_out_muted_declined_and_split_patterns():
+    node = await Node().start()
+    await learn_narrow_patterns(node)
+    muted, declined, split = (
+        canonical(node.shared, signature(NAMES[0], FREE + end)) for end in ("", " at noon", " at night")
+    )
+    await node.order(mute_groups(node.shared, [muted], FOREVER))
+    await node.order(
+        [("suppress", f"{each} acme/inn", "NOT_PLANNED") for each in joined(node.shared, declined)]
+    )
+    await node.order(split_groups(node.shared, split))
+    await node.report(PHRASES[51:110], FREE)
+    await heal(node)
+    later = await node.report(["ida", "ida at noon", "ida at night"], FREE)
+    assert later == [muted, declined, signature("ida at night", FREE)]
+    assert node.rows() == [121, 12, 12] + [1] * 12
+
+
+@pytest.mark.long
+async def test_nodes_that_learn_from_different_free_text_end_with_one_error():
+    nodes = [await Node().start() for _ in range(3)]
+    await nodes[0].report(PHRASES[:55], FREE)
+    await nodes[1].report(PHRASES[55:110], FREE)
+    await nodes[2].report(PHRASES[110:165], FREE.format("Sure! {}"))
+    assert nodes[0].pattern == nodes[1].pattern
+    await heal(*nodes)
+    assert len({canonical(nodes[0].shared, name) for name in patterns_of(nodes[0].shared)}) == 1

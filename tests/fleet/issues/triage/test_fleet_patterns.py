@@ -11,6 +11,7 @@ from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, until
 from tests.fleet.founding import cli
 from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import count_in
+from tests.free_text import make_phrases
 from tests.noisy import declined, signature_of
 from tests.releases import unpack_release
 
@@ -165,3 +166,18 @@ def test_calls_work_with_a_release_without_patterns(make, of_full, of_worker, er
         worker.report_now(decline(first, first + 15))
         call(worker)
     wait_for(lambda: list(shown(full).values()) == [30 // errors] * errors)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("release", ["", pytest.param("79bb5080", marks=pytest.mark.slow)])
+def test_free_text_of_a_worker_is_one_error(make, release):
+    records = [{"message": f"Unknown string format: {each}"} for each in make_phrases(120)]
+    full, worker = make("full").found(), make("worker", release)
+    worker.join(full.invite("--light")).start()
+    worker.report_now(records[:60])
+    pattern = wait_for_pattern(full)
+    wait_for(lambda: call(worker) or worker.lines("received patterns"))
+    worker.report_now(records[60:])
+    assert shown(worker).get(pattern) == (None if release else 60)
+    call(worker)
+    wait_for(lambda: shown(full) == {pattern: 120})

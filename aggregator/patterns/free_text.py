@@ -1,0 +1,95 @@
+"""The fixed beginning of messages that quote free text, such as `Unknown string format: ⋯`.
+
+Such messages differ in any number of words, so `*` cannot stand for the difference. Each exception of a chain has its
+own line and its own beginning, so the fixed text of a wrapper never hides the reason of its cause.
+"""
+
+import re
+from collections.abc import Sequence
+from itertools import count, islice
+
+from msgspec.structs import replace
+
+from aggregator.counts.tally import TITLE_BYTES, clip
+from aggregator.patterns.words import EQUAL_WORDS, OPEN_END, find_word_ends
+from aggregator.state.patterns import BEFORE_NUMBER, PREFIX, Pattern
+
+FLOOD = 50  # A pattern with an open end is learned from this many errors.
+SHARING = 40  # This many of those errors must share the beginning that the pattern keeps.
+
+_OPEN = f" {OPEN_END}"
+# Masking keeps a quoted name only if it tells bugs apart, as in `has no attribute 'total'`.
+_QUOTED_NAME = re.compile(r"""(?<!\w)(?:'[^'\s]{1,200}+'|"[^"\s]{1,200}+")""")
+_PUNCTUATION = re.compile(r"""[^\w\s<'"]*+""")
+_WITHIN_WORD = re.compile(r"\w\w")
+_WORD_OR_SIGN = re.compile(r"\w+|\S")
+_PLACE = re.compile(r" in \S++\Z")
+
+
+def make_flood_key(message: str) -> tuple[str, ...]:
+    """The parts that messages must share to count as free text: the first words of each line, and quoted names."""
+    starts: list[str] = []
+    for line in message.split("\n"):
+        ends = list(islice(find_word_ends(line), EQUAL_WORDS))
+        starts.append(line[: ends[-1]] if len(ends) == EQUAL_WORDS else line)
+    return *starts, *_QUOTED_NAME.findall(message)
+
+
+def make_open_text(messages: Sequence[str]) -> str:
+    """The text of a pattern for `FLOOD` messages with the same key."""
+    columns = zip(*(each.split("\n") for each in messages), strict=False)
+    return "\n".join(_shorten_to_shared(lines, _OPEN) for lines in columns)
+
+
+def make_open_title(titles: Sequence[str]) -> str:
+    """The beginning and the place that most titles share, so the result publishes nothing that they do not."""
+    places = [found[0] if (found := _PLACE.search(each)) else "" for each in titles]
+    place = next((each for each in places if places.count(each) >= SHARING), "")
+    start = _shorten_to_shared([each.removesuffix(place) for each in titles], " …")
+    return clip(start + place, TITLE_BYTES)
+
+
+def make_open(pattern: Pattern) -> Pattern:
+    """Append a number to the `frames` of a learned pattern, so that narrower patterns can join it.
+
+    A pattern can only join one with a smaller name. The names of learned patterns begin with `p1-800` to `p1-fff`, and
+    this function finds one whose beginning grows with the length of the text. So a wider open pattern sorts before a
+    narrower one, and a short one sorts before more than 99 % of the patterns with `*`. It takes about 2,000 hashes,
+    and gives the same name on all nodes.
+    """
+    length = min(len(_WORD_OR_SIGN.findall(pattern.text)), 0xFF)
+    numbered = (replace(pattern, frames=f"{pattern.frames}{BEFORE_NUMBER}{each}") for each in count())
+    start = f"{PREFIX}8{length:02x}"
+    return next(each for each in numbered if each.name.startswith(start))
+
+
+def match_open(text: str, message: str) -> bool:
+    """Whether each line of the message equals its line of `text`, or continues it if that line has an open end."""
+    return all(map(_match_line, text.split("\n"), message.split("\n")))
+
+
+def _match_line(text: str, line: str) -> bool:
+    if not text.endswith(_OPEN):
+        return line == text
+    start = text.removesuffix(_OPEN)
+    return line.startswith(start) and not _WITHIN_WORD.match(line, len(start) - 1)
+
+
+def _shorten_to_shared(lines: Sequence[str], mark: str) -> str:
+    """The line that `SHARING` lines equal, or else their longest common beginning followed by `mark`."""
+    ordered = sorted(lines)
+    # Sorted lines share every beginning that the first and the last of them share.
+    pairs = list(zip(ordered, ordered[SHARING - 1 :], strict=False))
+    if equal := [first for first, last in pairs if first == last]:
+        return equal[0]
+    return max((_find_beginning(*each) for each in pairs), key=len) + mark
+
+
+def _find_beginning(first: str, last: str) -> str:
+    """The whole words with which both lines begin, and the punctuation that directly follows in both."""
+    differences = (at for at, (a, b) in enumerate(zip(first, last, strict=False)) if a != b)
+    common = first[: next(differences, len(last))]
+    ends = set(find_word_ends(first)).intersection(find_word_ends(last))
+    end = max((each for each in ends if each <= len(common)), default=0)
+    punctuation = _PUNCTUATION.match(common, end)
+    return common[: punctuation.end() if punctuation else end]

@@ -181,3 +181,24 @@ def test_free_text_of_a_worker_is_one_error(make, release):
     assert shown(worker).get(pattern) == (None if release else 60)
     call(worker)
     wait_for(lambda: shown(full) == {pattern: 120})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["79bb5080", "31b6bb57"])
+def test_old_filer_creates_one_issue_for_free_text(make, shop, release):
+    def fail(texts):
+        return [{"message": f"cannot read the date {each}", "service": "shop"} for each in texts]
+
+    phrases, old, new = make_phrases(100), make("old", release), make("new")
+    let_file(old, shop)
+    old.found().report_now(fail(each.split()[0] for each in phrases[:12]) + fail(phrases[:20]))
+    new.join(old.invite()).start()
+    new.wait_linked(old)
+    new.report_now(fail(phrases[20:80]))
+    old.report_now(fail(phrases[80:]))
+    wait_for(lambda: list(shown(new).values()) == list(shown(old).values()) == [112])
+    wait_for(lambda: old.control.bundle(dry_run=False) and shop.issues())
+    assert [(each["title"], count_in(each)) for each in shop.issues()] == [
+        ("Error: cannot read the date …", 112)
+    ]
+    assert not old.lines("refused a message")

@@ -13,6 +13,7 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
+from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -22,6 +23,7 @@ from pathlib import Path
 import msgspec
 
 from aggregator.records.record import ErrorRecord
+from aggregator.records.sentry import read_event
 from aggregator.signature import sign
 from tests.compatibility.sentry_server import SentryServer
 from tests.compatibility.situations import SECTIONS, TASKS, WEB, Situation
@@ -125,7 +127,14 @@ def check_log_lines(situation: Situation, node: FakeNode) -> None:
 def count_with_sentry(situation: Situation, folder: Path, version: str) -> int:
     with SentryServer() as server:
         variables = {"PYTHONPATH": f"{PROGRAMS}:{PACKAGES / version}", "SENTRY_DSN": server.dsn}
-        return run(situation, folder, lambda: server.events, **variables)
+        found = run(situation, folder, lambda: len(server.events), **variables)
+    if situation.has_same_places:
+        names = {each.name: each.where for each in map(sign, map(read_event, server.events))}
+        places = Counter(names.values())
+        assert places >= Counter(situation.places), (
+            f"{situation.title}: {version} has errors in {places}"
+        )
+    return found
 
 
 def count(situation: Situation, version: str) -> int:

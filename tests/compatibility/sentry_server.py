@@ -4,16 +4,17 @@ import gzip
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import pairwise
 
 import brotli
 
 
 class SentryServer(ThreadingHTTPServer):
-    """A context manager. `events` is how many errors have arrived."""
+    """A context manager. `events` has the errors that have arrived."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Envelopes)
-        self.events = 0
+        self.events = []
         self.dsn = f"http://key@127.0.0.1:{self.server_port}/1"
 
     def __enter__(self) -> "SentryServer":
@@ -36,7 +37,8 @@ class Envelopes(BaseHTTPRequestHandler):
             self.headers.get("Content-Encoding") == "br"
         ):  # Gradio installs Brotli, which the SDK then prefers.
             body = brotli.decompress(body)
-        self.server.events += sum(is_event(line) for line in body.split(b"\n"))
+        items = pairwise(body.split(b"\n"))
+        self.server.events += [json.loads(payload) for head, payload in items if is_event(head)]
         self.send_response(200)
         self.end_headers()
         self.wfile.write(b"{}")

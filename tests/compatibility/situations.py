@@ -16,6 +16,7 @@ class Situation:
     debug: bool = False
     types: tuple[str, ...] = ()  # of the errors, sorted, if they are not obvious
     places: tuple[str, ...] = ()  # the functions that name the errors, sorted, if they matter
+    has_same_places: bool = False  # Each of these places must name an error of sentry-sdk too.
 
 
 ORDER = ("/", "/orders/7?card=4711", "/forbidden", "/missing")
@@ -234,10 +235,27 @@ SERVERS = (
     Situation("uWSGI: a reload", UNDER_UWSGI, errors=0, requests=("/reload", "/")),
     Situation("uWSGI: a stop", UNDER_UWSGI, errors=0, requests=("/",)),
 )
+WRAPPING = tuple(
+    Situation(
+        f"{framework}: two handlers wrap two bugs each without `from`, and one of them logs first",
+        command,
+        errors=4,
+        requests=("/silent/1", "/silent/2", "/logged/1", "/logged/2"),
+        places=("wrapping_app.read_price",) * 2 + ("wrapping_app.read_street",) * 2,
+        has_same_places=True,
+        note="Version 2 of sentry-sdk sends the log call and the exception.",
+    )
+    for framework, command in (
+        ("FastAPI", "-m uvicorn --port {port} --factory wrapping_app:make_fastapi"),
+        ("Flask", "-m gunicorn -b 127.0.0.1:{port} wrapping_app:make_flask()"),
+        ("Django", "-m gunicorn -b 127.0.0.1:{port} wrapping_app:make_django()"),
+    )
+)
 SECTIONS = {
     "Programs": PLAIN,
     "Logs": LOGS,
     "Web applications": WEB,
+    "Handlers that catch everything": WRAPPING,
     "Servers that end their workers": SERVERS,
     "Background tasks": TASKS,
     "Workers": WORKERS,

@@ -48,14 +48,14 @@ def ends_handling(code: CodeType, offset: int) -> bool:
 
 @functools.lru_cache(maxsize=256)
 def list_raises_after(code: CodeType, offset: int) -> frozenset[int]:
-    """If the `except` block around this offset always goes on to a `raise`, return the offsets of these statements."""
+    """If the `except` block around this offset always goes on to a `raise`, return the lines of these statements."""
     instructions = _disassemble(code)
-    return frozenset(_follow_paths(instructions, offset, _find_linking_raises(instructions)))
+    return _list_raises(instructions, [offset])
 
 
 @functools.lru_cache(maxsize=256)
 def list_unconditional_raises(code: CodeType) -> frozenset[int]:
-    """Return the offsets of the `raise` statements in those `except` blocks that always end with one."""
+    """Return the lines of the `raise` statements in those `except` blocks that always end with one."""
     instructions = _disassemble(code)
     starts: list[int] = []
     for before, each in pairwise(instructions):
@@ -65,17 +65,18 @@ def list_unconditional_raises(code: CodeType) -> frozenset[int]:
             before.opname == "CHECK_EXC_MATCH"
         ):  # The jump skips the block, perhaps to a bare `except:`.
             starts += each.offset, each.argval - 1
-    raises = _find_linking_raises(instructions)
-    return frozenset(offset for start in starts for offset in _follow_paths(instructions, start, raises))
+    return _list_raises(instructions, starts)
 
 
-def _find_linking_raises(instructions: list[Instruction]) -> set[int]:
-    """`raise … from None` is left out, because it disowns the exception that was caught."""
-    return {
-        each.offset
+def _list_raises(instructions: list[Instruction], starts: list[int]) -> frozenset[int]:
+    """Lines identify the statements, because the compiler may copy an instruction to several offsets."""
+    lines = {
+        each.offset: (each.positions and each.positions.lineno) or 0
         for before, each in pairwise(instructions)
+        # `raise … from None` disowns the exception that was caught.
         if each.opname == "RAISE_VARARGS" and not (each.arg == 2 and before.argrepr == "None")
     }
+    return frozenset(lines[end] for start in starts for end in _follow_paths(instructions, start, lines))
 
 
 def _disassemble(code: CodeType) -> list[Instruction]:

@@ -188,13 +188,13 @@ def _find_wrapped(wrapper: BaseException) -> BaseException | None:
     while last.tb_next is not None:
         last = last.tb_next
     code, handler = last.tb_frame.f_code, caught.__traceback__
-    if handler is None or handler.tb_frame is not last.tb_frame:
+    if handler is None or handler.tb_frame is not last.tb_frame or code.co_code[last.tb_lasti] != _RAISE:
         return None
     if type(wrapper) in _IMPLICIT and type(wrapper).__name__ not in code.co_names:
         return None
     reporter, raises = _read(caught, RAISES, (0, ()))
-    is_expected = reporter == id(handler) and last.tb_lasti in raises
-    return caught if is_expected or last.tb_lasti in list_unconditional_raises(code) else None
+    is_expected = reporter == id(handler) and last.tb_lineno in raises
+    return caught if is_expected or last.tb_lineno in list_unconditional_raises(code) else None
 
 
 def read_mark(exception: BaseException) -> tuple[str, int]:

@@ -25,9 +25,7 @@ MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook
 WRAPPED = "__aggregator_wrapped__"  # a wrapper has inherited its report
 LINE = "__aggregator_line_id__"
 SHOWN = "__aggregator_shown__"  # It names the handler and the function that have logged or printed the exception.
-RAISES = (
-    "__aggregator_raises__"  # It names the handler, and the `raise` statements that follow its report.
-)
+RAISES = "__aggregator_raises__"  # It names the handler, and the lines in which it will raise.
 
 _RAISE = opmap["RAISE_VARARGS"]
 # Python itself raises these at a `raise` instruction: for an `assert`, and for a value that is no exception.
@@ -170,11 +168,9 @@ def take_line(wrapper: BaseException) -> str:
 def _list_causes(wrapper: BaseException) -> Iterator[BaseException]:
     """They end at a group, because its members are failures of their own."""
     seen = {id(wrapper)}
-    while (
-        (cause := _find_wrapped(wrapper)) is not None
-        and id(cause) not in seen
-        and not members_of(wrapper)
-    ):
+    while not members_of(wrapper):
+        if (cause := _find_wrapped(wrapper)) is None or id(cause) in seen:
+            return
         yield cause
         seen.add(id(cause))
         wrapper = cause

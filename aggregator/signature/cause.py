@@ -23,13 +23,13 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import place_of
+from aggregator.signature.missing import find_missing
 from aggregator.signature.s1 import (
     CI_FINGERPRINT,
     describe,
     describe_status,
     digest,
     find_chain,
-    find_missing,
     is_fault,
     template_of,
     type_of,

@@ -239,7 +239,7 @@ def _read_outcome(event: Map, exception: Map) -> tuple[bool, bool]:
 
 def _find_raised(event: Map, message: str) -> list[Map]:
     """The exceptions, parents before their children. A stack trace may stand beside them, or belong to a message."""
-    raised = as_maps(event.get("exception"))[: -limits.EXCEPTIONS - 1 : -1]
+    raised = _drop_suppressed(as_maps(event.get("exception"))[::-1])[: limits.EXCEPTIONS]
     first = as_map(raised[0] if raised else None)
     if not (frames := _find_stack(first)):
         frames = _find_thread_stack(event, first.get("thread_id"))
@@ -247,6 +247,19 @@ def _find_raised(event: Map, message: str) -> list[Map]:
     if message and not first.get("type"):
         return [{**first, "type": MESSAGE, "module": ""}] if frames else []
     return [first, *raised[1:]] if first.get("type") or first.get("value") or frames else raised[1:]
+
+
+def _drop_suppressed(raised: list[Map]) -> list[Map]:
+    """Java attaches the failures of `close()` to an exception. They and their causes would pass for its causes."""
+    kept, dropped = raised[:1], set[str]()
+    for each in raised[1:]:
+        mechanism = as_map(each.get("mechanism"))
+        parent = as_text(mechanism.get("parent_id"))
+        if mechanism.get("type") == "suppressed" or (parent and parent in dropped):
+            dropped.add(as_text(mechanism.get("exception_id")))
+        else:
+            kept.append(each)
+    return kept
 
 
 def _find_thread_stack(event: Map, thread_id: object) -> list[Map]:

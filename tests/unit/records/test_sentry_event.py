@@ -375,3 +375,22 @@ def test_event_with_very_many_breadcrumbs_and_contexts_still_fits_into_a_record(
     assert len(encode(record)) <= limits.FRAME_BYTES
     assert ": 599 word" in record.logs[-1]
     assert record.context["context1"] == 1
+
+
+def test_suppressed_exceptions_of_java_and_their_causes_are_dropped() -> None:
+    """The SDK lists the suppressed exceptions before the cause, and gives each the id before it as its parent."""
+
+    def read(*chain: tuple[str, str, int]) -> ErrorRecord:
+        exceptions = [
+            error(kind, mechanism={"type": how, "exception_id": number, "parent_id": parent})
+            for number, (kind, how, parent) in enumerate(chain, 1)
+        ]
+        first = error("ExportException", mechanism={"type": "chained", "exception_id": 0})
+        return read_event(raised(*reversed(exceptions), first, platform="java"))
+
+    cause = ("SQLException", "chained", 0)
+    closing = [("IOException", "suppressed", 0), ("SocketException", "chained", 1)]
+    closing += [("IOException", "suppressed", parent) for parent in range(2, 2 + limits.EXCEPTIONS)]
+    record = read(*closing, cause)
+    assert [each.type for each in record.exceptions] == ["ExportException", "SQLException"]
+    assert sign(record).name == sign(read(cause)).name != sign(read()).name == sign(read(*closing)).name

@@ -1,10 +1,12 @@
 """Reads the type and the message that a C++ program prints for an uncaught exception before it aborts.
 
 The C++ library writes these two lines in six pieces. If several ranks abort together, their pieces are mixed, as in
-`instance of 'c10::Errorc10::Error'`.
+`instance of 'c10::Errorc10::Error'`. If Python's fault handler then prints the stack of the aborting thread, that stack
+belongs to the exception.
 """
 
 import re
+from itertools import takewhile
 
 from aggregator.output import faulthandler
 from aggregator.output.noise import is_other
@@ -15,6 +17,7 @@ WHAT = "what():"
 # PyTorch puts the rank and its watchdog before the reason.
 _WATCHDOG = r"(?:\[(?:PG|Rank) [^\]]{1,99}+\] {0,2}|[\w ]{1,40} thread terminated with exception: )"
 
+_KEPT_LINES = 30  # The native stack must not push the type and the message out of a record.
 _GAP_LINES = 6  # So many unknown lines may stand before a line of `_DETAIL`.
 _ABORTED = f"{faulthandler.START}Aborted"
 _WATCHDOG_PREFIX = re.compile(f"^{_WATCHDOG}{{1,4}}")
@@ -46,7 +49,18 @@ def read_cpp(lines: list[str], start: int) -> Read:
         raised.message, end = _read_message(lines, what, raised.type)
     raised.message = raised.message or "uncaught C++ exception"
     raised.type = raised.type.replace("__cxx11::", "")  # Only the compiler uses this namespace.
-    return raised, _skip_details(lines, end)
+    end = _skip_details(lines, end)
+    if stack := faulthandler.find_current_stack(lines[start:end]):
+        crash, _ = faulthandler.read_crash([_ABORTED, *stack], 0)
+        raised.frames = crash.frames if crash else []
+    return raised, end
+
+
+def shorten_abort(lines: list[str]) -> list[str]:
+    """The first lines of an abort, and the Python stack of its thread. `read_cpp` finds the same exception in them."""
+    stack = faulthandler.find_current_stack(lines)
+    before = takewhile(lambda line: _ABORTED not in line, lines[:_KEPT_LINES])
+    return [*before, _ABORTED, *stack] if stack else lines[:_KEPT_LINES]
 
 
 def _find_what(lines: list[str], start: int, type_name: str) -> int | None:

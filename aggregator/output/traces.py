@@ -31,7 +31,6 @@ from aggregator.output.raised import AT, BEFORE, Raised, Read
 LINES = 1_000  # of a stack trace in a record
 LATER_LINES = 10  # that may follow a stack trace, for example those of `make`
 LAUNCHER_LINES = 200  # that a launcher may print while it stops its other processes
-_CPP_LINES = 30  # The native stack that follows must not push the type and the message out of a record.
 _ENTRY_POINTS = (
     "<module>",
     "_run_module_as_main",
@@ -51,7 +50,7 @@ class Trace(NamedTuple):
 
     @property
     def is_abort(self) -> bool:
-        """Whether this is an uncaught C++ exception, which has no frames."""
+        """Whether this is an uncaught C++ exception, which may have no frames."""
         return self.lines[0].startswith(cpp.START)
 
 
@@ -187,7 +186,7 @@ def _read_source(source: str, numbered: Numbered, is_running: bool) -> Iterator[
         launchers.summarise(raised)
         numbers = [number for number, _ in numbered[start:end]]
         trace = Trace(raised, lines[start:end], numbers, source, is_secondary, later)
-        yield trace._replace(lines=trace.lines[:_CPP_LINES]) if trace.is_abort else trace
+        yield trace._replace(lines=cpp.shorten_abort(trace.lines)) if trace.is_abort else trace
 
 
 def _scan(lines: list[str], is_running: bool) -> Iterator[tuple[Raised, int, int, int]]:

@@ -136,3 +136,35 @@ def test_the_cause_of_a_dead_vllm_engine_is_read_from_standard_output():
     assert execute(PYTHON, output) == "ValueError: bad batch"
     death = "Worker proc VllmWorker-1 died unexpectedly"
     assert execute(dead, f"ERROR 11-05 12:36:59 [multiproc_executor.py:230] {death}") == death
+
+
+def dump(*functions, heading="Current thread"):
+    frames = "".join(f'  File "/srv/train.py", line 8 in {each}\n' for each in functions)
+    return f"{heading} 0x00007f5783066b80 (most recent call first):\n{frames}\n"
+
+
+ABORTED = "Fatal Python error: Aborted\n\n"
+NATIVE = "frame #1: run() + 0x96 (0x7f1200acbf86 in /srv/libc10.so)\n" * 60
+WAITING = dump("wait", "_bootstrap", heading="Thread")
+
+
+@pytest.mark.parametrize(
+    ("details", "functions"),
+    [
+        (ABORTED + dump("load", "<module>"), ["<module>", "load"]),
+        (NATIVE + ABORTED + WAITING * 20 + dump("load", "<module>") + WAITING, ["<module>", "load"]),
+        ("Aborted (core dumped)\n", []),
+        (ABORTED + WAITING, []),  # The thread that aborted has no Python code.
+        (ABORTED * 2 + dump("load", "load", "<module>"), []),  # Two ranks have mixed their lines.
+    ],
+    ids=["plain", "long", "no Python", "native thread", "mixed"],
+)
+def test_an_exception_keeps_the_python_stack_of_its_thread(details, functions):
+    lines = (throw() + details).splitlines()
+    reader = LogReader()
+    (finding,) = reader.feed(lines) + reader.flush()
+    for trace in read_outputs(lines, [], False).trace, finding.trace:
+        raised = trace and read_text("\n".join(prepare_trace(trace.lines)))
+        assert raised
+        assert f"{raised.type}: {raised.message}" == MESH
+        assert [frame.function for frame in raised.frames] == functions

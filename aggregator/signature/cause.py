@@ -23,7 +23,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import place_of
-from aggregator.signature.missing import find_missing
+from aggregator.signature.missing import find_missing, find_missing_in_database
 from aggregator.signature.s1 import (
     CI_FINGERPRINT,
     describe,
@@ -103,10 +103,10 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
     if is_from_extension(record):
         lines = (yield from describe(record)).lines
         return Cause(EXTENSION_MARK + digest([text for _, text in lines], HASH_BYTES))
-    root, indexes = 0, [0]
+    causes, indexes = [0], [0]
     if record.exceptions:
         chain = find_chain(record.exceptions)
-        root = chain.causes[-1]
+        causes = chain.causes
         indexes = [*chain.causes, *chain.contexts, *(member.causes[0] for member in chain.members)]
     # The outermost comes first, because it knows the name of the host, and inner ones only its address.
     for index in indexes[:EXCEPTIONS]:
@@ -115,7 +115,9 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
         if text := _describe_failure(kind, record.message_of(index)[:READ]):
             return Cause(digest([text], HASH_BYTES), text)
     yield
-    return Cause(_hash_exception(record, root))
+    if (yield from find_missing_in_database(record, causes)):  # Its errors already share one issue.
+        return Cause()
+    return Cause(_hash_exception(record, causes[-1]))
 
 
 def is_extension_cause(cause: str) -> bool:

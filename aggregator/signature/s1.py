@@ -37,7 +37,7 @@ from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
 from aggregator.signature.handlers import find_link
 from aggregator.signature.message import READ, make_template
-from aggregator.signature.missing import Missing, find_missing
+from aggregator.signature.missing import Missing, find_missing, find_missing_in_database
 from aggregator.signature.source import has_format, replace_words
 from aggregator.signature.title import make_title, name_file, name_place
 from aggregator.signature.top_level import without_top_level
@@ -133,6 +133,10 @@ def describe(record: ErrorRecord) -> Slowly[Description]:
         lines += describe_status(record, 0)
         lines += _describe_subject(ExceptionInfo(record.type), record.message)
         described = Description(lines, NOWHERE, find_missing(record.type, record.message, ()))
+    # A column must not rename an error whose fingerprint contains `{{ default }}`.
+    if not described.missing and not any(map(str.strip, record.fingerprint)):
+        missing = yield from find_missing_in_database(record, find_chain(record.exceptions).causes)
+        described = described._replace(missing=missing)
     if described.missing:
         described.lines.append(("missing", f"{described.missing.kind} {described.missing.name}"))
     return described

@@ -25,6 +25,9 @@ _BETWEEN = re.compile(
 _WITHIN = re.compile(
     r"(?<= )(?:[\w.$]{0,99}(?:Error|Exception)(?: \[\w{1,99}\])?|[\w$]{1,3} \[\w{0,99}(?:Error|Exception)\]): "
 )
+# Playwright's stack trace begins with the call instead of a type, and the steps of its call log precede the frames.
+_BROWSER_CALL = re.compile(r"^[a-z]\w{1,40}\.[a-z$][\w$]{1,40}: ")
+_BROWSER_STEP = re.compile(r"^ {2,40}(?:-|\d{1,9} \u00d7) ")
 
 
 def read_at(lines: list[str], head: int, start: int) -> Read:
@@ -80,6 +83,8 @@ def find_head(lines: list[str], first: int, frame: int) -> int:
     for index in reversed(window):
         if _is_uncaught(lines, index):
             return index
+    if (call := _find_browser_call(lines, window)) is not None:
+        return call
     begin = max((index for index in window if is_other(lines[index])), default=window.start)
     typed = [(index, found) for index in range(begin, frame) if (found := _HEAD.match(lines[index]))]
     sure = [index for index, found in typed if found["before"] or _is_type(found["type"])]
@@ -108,6 +113,14 @@ def find_head(lines: list[str], first: int, frame: int) -> int:
     return choices[0] if choices else max(near.start, frame - 1)
 
 
+def _find_browser_call(lines: list[str], window: range) -> int | None:
+    last = next((lines[index] for index in reversed(window) if lines[index]), "")
+    if not _BROWSER_STEP.match(last):
+        return None
+    log = max((index for index in window if lines[index] == "Call log:"), default=window.start)
+    return next((n for n in reversed(range(window.start, log)) if _BROWSER_CALL.match(lines[n])), None)
+
+
 def _is_uncaught(lines: list[str], index: int) -> bool:
     """Whether Java or Node announce that the error in this line was not caught."""
     if lines[index].startswith('Exception in thread "'):
@@ -129,6 +142,12 @@ def _is_type(name: str) -> bool:
 
 
 def _read_head(lines: list[str]) -> Raised:
+    if (
+        "Call log:" in lines
+        and _BROWSER_CALL.match(lines[0])
+        and not _is_type(lines[0].partition(":")[0])
+    ):
+        return Raised("Error", "", "\n".join(lines).strip())
     found = _HEAD.match(lines[0]) if lines else None
     if lines and not (found and _is_type(found["type"])) and (within := _WITHIN.search(lines[0])):
         found = _HEAD.match(lines[0][within.start() :])

@@ -19,6 +19,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import mask_sql_values
 from aggregator.records.variables import OWN_LIBRARY, withhold_variables
 from aggregator.redact import REDACTED, hide_quoted_values
+from aggregator.redact.call_log import hide_call_log
 
 # The node makes these records itself: the first part of their fingerprint, and their field in the context.
 _NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job", "machine-fault": "machine_fault"}
@@ -40,6 +41,7 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     is_sdk = is_from_sdk(record)
     record = outline_dependency_logs(record)
     logs = map(outline_breadcrumb, record.logs) if is_sdk else record.logs
+    logs = _hide_call_logs(list(logs))
     # Quoted values are masked here already, because the rules may not recognise a text that a reader has shortened.
     public = ErrorRecord(
         message=hide_quoted_values(record.message),
@@ -64,6 +66,12 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
         is_outlined=record.is_outlined,
     )
     return withhold_variables(public, allowed=False)
+
+
+def _hide_call_logs(lines: list[str]) -> list[str]:
+    """A call log of Playwright spans many lines, so they are read together."""
+    text = "\n".join(lines)
+    return lines if (hidden := hide_call_log(text)) == text else hidden.split("\n")
 
 
 def is_from_sdk(record: ErrorRecord) -> bool:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 
+from aggregator.redact.call_log import hide_call_log
 from aggregator.redact.shapes import MASKED, lazy_pattern
 
 # These are expressions in a source line, as in `f"/search?q={form['q']}"`, or `${page + 1}` in JavaScript.
@@ -74,6 +75,7 @@ _FORMS = tuple(
 
 def hide_quoted_values(text: str) -> str:
     """`text` without the values that libraries quote. A second call changes nothing."""
+    text = hide_call_log(text)
     for needle, pattern in _FORMS:
         if needle in text:
             text = pattern().sub(rf"\1{MASKED}", text)

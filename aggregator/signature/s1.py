@@ -30,6 +30,7 @@ from aggregator.output.http_status import find_status
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_public, redact_text
+from aggregator.redact.call_log import cut_call_log
 from aggregator.redact.sql import mask_sql
 from aggregator.signature import browsers, minified
 from aggregator.signature.ci_title import make_ci_title
@@ -121,6 +122,9 @@ def is_fault(record: ErrorRecord) -> bool:
 
 
 def describe(record: ErrorRecord) -> Slowly[Description]:
+    # The text of a web page must not pass for an HTTP status or a missing command.
+    message, *messages = map(cut_call_log, (record.message, *record.messages))
+    record = msgspec.structs.replace(record, message=message, messages=messages)
     if has_exception(record):
         described = yield from _describe_chain(record, find_chain(record.exceptions))
         if record.type and bare_name(record.type) != bare_name(record.exceptions[0].type):
@@ -400,7 +404,7 @@ def template_of(record: ErrorRecord, index: int) -> str:
 
 def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
     """A message without the values that their form does not show: words, and the arguments of a command."""
-    message = normalize("NFC", record.message_of(index))
+    message = normalize("NFC", cut_call_log(record.message_of(index)))
     if command := find_command(message):
         return command.message
     if "No enum constant " in message:

@@ -78,6 +78,7 @@ _CLUTTER: tuple[tuple[str, re.Pattern[str], str], ...] = (
     ),
     (" (/", re.compile(r" \(/[^()]{1,400}+\)\Z"), ""),  # the file of a module
     ("WorkNCCL(", re.compile(r"(?<=WorkNCCL\()SeqNum=\d{1,20}, "), ""),  # The operation must fit.
+    ("Call log: ", re.compile(r"\.?: Call log: - "), ": "),  # Playwright
     (", ", FROM_MYSQL, r"\1\2"),
 )
 _MAP = re.compile(r"\{[^{}]{0,400}+:[^{}]{0,400}+\}")

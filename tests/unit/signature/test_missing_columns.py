@@ -78,7 +78,8 @@ def test_other_names_have_other_signatures_and_groups():
 
 def test_a_column_with_the_name_of_a_secret_has_the_group_of_its_stored_copy():
     for name in "password", "api_token", "secret_key":
-        group_of(error(f"no such column: users.{name}\n[SQL: UPDATE users SET {name}='Heron4lantern']"))
+        record = error(f"no such column: users.{name}\n[SQL: UPDATE users SET {name}='Heron4lantern']")
+        assert group_of(record) == Missing("column", name).group
 
 
 @pytest.mark.parametrize(

@@ -41,6 +41,7 @@ from aggregator.client.marks import (
     inherit_report,
     read_mark,
     take_line,
+    take_sentence,
 )
 from aggregator.client.origin import find_origin, find_task_arguments
 from aggregator.client.own_code import name_own_code
@@ -179,11 +180,17 @@ class Client:
         if record_id:
             if line_id := take_line(exception):
                 self._worker.withdraw(line_id)
+            self.withdraw_sentence(exception)
             mark = Mark((record_id, place))
             mark.release, mark.chain = self._release, snapshots
             mark.catches = earlier.catches if earlier else Catches(exception)
             object.__setattr__(exception, MARK, mark)
         return record_id
+
+    def withdraw_sentence(self, exception: BaseException) -> None:
+        """Take back the sentence that a handler has logged before it raised this exception, if it is still held."""
+        if record_id := take_sentence(exception):
+            self._worker.withdraw(record_id)
 
     def _release(self) -> None:
         self.worker.release()

@@ -35,11 +35,13 @@ from aggregator.client.marks import (
     inherit_report,
     is_shown_by,
     mark_line,
+    mark_sentence,
     mark_shown,
     take_line,
 )
 from aggregator.client.printed import find_crash, find_printed, find_writer, is_trial
 from aggregator.client.reraise import (
+    is_hidden_next,
     is_raised_again,
     is_raised_next,
     is_wrapped_next,
@@ -371,8 +373,14 @@ class Hooks:
         }
         if options["logged_format"] is not None and self._is_follow_up(call.text, exception, caller):
             return
+        if exception is None and told is not None and is_hidden_next(told):
+            exception = told
         if exception is None:
-            self._report_text(call, told, find_place(caller, call.extra), hook, options)
+            place = find_place(caller, call.extra)
+            if told is None:
+                self._report_sentence(call, place, hook, options)
+            else:
+                self._report_told(call, told, place, hook, options)
             return
         with contextlib.suppress(Exception):  # The class may refuse attributes.
             mark_shown(exception, caller)
@@ -386,40 +394,46 @@ class Hooks:
             options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(place)[:2])
         self._report_exception(exception, call.text, hook, options)
 
-    def _report_text(
-        self,
-        call: LogCall,
-        told: BaseException | None,
-        place: FrameType,
-        hook: str,
-        options: dict[str, Any],
+    def _report_told(
+        self, call: LogCall, told: BaseException, place: FrameType, hook: str, options: dict[str, Any]
     ) -> None:
-        """Report a call without an exception. `told` is the handled exception, if the text tells of it."""
-        failure = _find_caught_in(place) if told is None else told
-        will_raise = failure is not None and expect_raise(failure)
-        if will_raise or (told is not None and told is sys.exception() and is_raised_next(told)):
+        """Report a call whose text has the type or the message of the exception that is being handled."""
+        if expect_raise(told) or is_raised_next(told):
             options["held_since"], call.is_held = time.monotonic(), True
-        if told is not None and is_raised_again(told):
+        if is_raised_again(told):
             with with_callers(told):
                 self._report_exception(told, call.text, hook, options | {"handled": False})
+        elif self._is_ignored(told) or find_report(told) or inherit_report(told):
             return
-        if told is not None and self._is_ignored(told):
-            return
-        # A mere sentence is about the failure only if its handler goes on to raise.
-        failure = failure if will_raise else told
-        if failure is not None and (find_report(failure) or inherit_report(failure)):
-            return
-        if failure is not None and (line_id := take_line(failure)):  # An earlier call has logged it.
-            mark_line(failure, line_id)
-            return
+        elif line_id := take_line(told):  # An inner handler has logged it.
+            mark_line(told, line_id)
+        else:
+            self.client.withdraw_sentence(told)
+            mark_line(told, self._report_line(call, place, hook, options))
+
+    def _report_sentence(
+        self, call: LogCall, place: FrameType, hook: str, options: dict[str, Any]
+    ) -> None:
+        """Report a call that names no exception. If its handler goes on to raise, any later report replaces it."""
+        caught = _find_caught_in(place)
+        if caught is None or not expect_raise(caught):
+            self._report_line(call, place, hook, options)
+        elif line_id := take_line(caught):
+            mark_line(caught, line_id)
+        elif not (find_report(caught) or inherit_report(caught)):
+            self.client.withdraw_sentence(caught)
+            options["held_since"], call.is_held = time.monotonic(), True
+            mark_sentence(caught, self._report_line(call, place, hook, options))
+
+    def _report_line(self, call: LogCall, place: FrameType, hook: str, options: dict[str, Any]) -> str:
+        """Report the text of a call as an error of its own, and return the id of the record."""
         line = Error(call.text).with_traceback(TracebackType(None, place, place.f_lasti, place.f_lineno))
-        # A held line may still give way to its exception, so its record must not be due before that.
+        # A held line may still be withdrawn, so its record must not be due before that.
         options["may_fold"] = not call.is_held
         if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
             options["message_format"] = options["logged_format"]
         self.capture(hook, line, fingerprint=call.make_fingerprint(place), **options)
-        if failure is not None:
-            mark_line(failure, find_report(line))
+        return find_report(line)
 
     def _is_follow_up(self, text: str, exception: BaseException | None, caller: FrameType) -> bool:
         """Note an error that a dependency logs. Return whether it only sums up the exception of the previous one."""

@@ -61,11 +61,22 @@ def list_unconditional_raises(code: CodeType) -> frozenset[int]:
     for before, each in pairwise(instructions):
         if each.opname == "PUSH_EXC_INFO":
             starts.append(each.offset)
-        elif (
-            before.opname == "CHECK_EXC_MATCH"
-        ):  # The jump skips the block, perhaps to a bare `except:`.
+        elif before.opname == "CHECK_EXC_MATCH":
+            # The block follows this jump, and its target may be a bare `except:`.
             starts += each.offset, each.argval - 1
     return _list_raises(instructions, starts)
+
+
+@functools.lru_cache(maxsize=256)
+def catches_everything(code: CodeType, offset: int) -> bool:
+    """Return whether the last clause before this offset is `except Exception` or wider."""
+    caught = ""
+    for before, each in pairwise(each for each in _disassemble(code) if each.offset < offset):
+        if each.opname == "PUSH_EXC_INFO":
+            caught = "BaseException"
+        elif each.opname == "CHECK_EXC_MATCH":
+            caught = before.argval
+    return caught in ("Exception", "BaseException")
 
 
 def _list_raises(instructions: list[Instruction], starts: list[int]) -> frozenset[int]:

@@ -1,7 +1,7 @@
 """Marks on exceptions, so that one failure counts once, however often it is logged, raised and wrapped.
 
 The first report with a stack trace stands. A mere log line gives way to the wrapper, because one log statement may tell
-of many different bugs.
+of many different bugs. A sentence that does not even name the exception is replaced by any later report of it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from aggregator.client.look_ahead import ends_handling, list_raises_after, list_
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
     from types import CodeType, FrameType, TracebackType
     from typing import Any
 
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
 WRAPPED = "__aggregator_wrapped__"  # a wrapper has inherited its report
 LINE = "__aggregator_line_id__"
+SENTENCE = "__aggregator_sentence_id__"  # A handler has logged a line that does not name the exception.
 SHOWN = "__aggregator_shown__"  # It names the handler and the function that have logged or printed the exception.
 RAISES = "__aggregator_raises__"  # It names the handler, and the lines in which it will raise.
 
@@ -142,7 +143,7 @@ def expect_raise(exception: BaseException) -> bool:
     if _RAISE not in code.co_code[offset::2] or not (raises := list_raises_after(code, offset)):
         return False
     if _read(exception, RAISES, (0, None))[1] is raises:  # The same call has caught the object again.
-        mark_line(exception, "")
+        mark_sentence(exception, "")
     with contextlib.suppress(Exception):  # The class may refuse attributes.
         object.__setattr__(exception, RAISES, (id(traceback), raises))
     return True
@@ -153,14 +154,24 @@ def has_line(exception: BaseException) -> bool:
 
 
 def take_line(wrapper: BaseException) -> str:
-    """Remove the mark of `mark_line` from a cause of `wrapper`, or from an exception that was raised again.
+    """Remove the mark of `mark_line` from a cause of `wrapper`. Returns its id, or ""."""
+    return _take_mark(_list_causes(wrapper), LINE)
 
-    Returns its id, or "".
-    """
-    is_raised_again = _read(wrapper, RAISES, None) is not None
-    for cause in (wrapper, *_list_causes(wrapper)) if is_raised_again else _list_causes(wrapper):
-        if record_id := _read(cause, LINE, ""):
-            mark_line(cause, "")
+
+def mark_sentence(exception: BaseException, record_id: str) -> None:
+    """Note the record of a log line that the handler of `exception` has written before its `raise`."""
+    object.__setattr__(exception, SENTENCE, record_id)
+
+
+def take_sentence(exception: BaseException) -> str:
+    """Remove the mark of `mark_sentence` from an exception or one of its causes. Returns its id, or ""."""
+    return _take_mark((exception, *_list_causes(exception)), SENTENCE)
+
+
+def _take_mark(exceptions: Iterable[BaseException], name: str) -> str:
+    for each in exceptions:
+        if record_id := _read(each, name, ""):
+            object.__setattr__(each, name, "")
             return record_id
     return ""
 

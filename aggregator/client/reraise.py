@@ -7,9 +7,12 @@ import functools
 import sys
 from dis import get_instructions, hasname, opname
 from itertools import takewhile
+from traceback import walk_tb
 from types import CodeType, TracebackType
 
-from aggregator.client.capture import read_message
+from aggregator.client.capture import is_library, read_message
+from aggregator.client.look_ahead import catches_everything
+from aggregator.client.marks import expect_raise
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -49,6 +52,29 @@ def is_wrapped_next(exception: BaseException) -> bool:
 def is_raised_next(exception: BaseException) -> bool:
     """Whether `exception` goes on after its handler, alone or within another one."""
     return is_raised_again(exception) or is_wrapped_next(exception)
+
+
+def is_hidden_next(exception: BaseException) -> bool:
+    """Whether its handler goes on to raise an exception that would have the same name for different bugs.
+
+    Without `from`, the node names a wrapper after the bug only if that has a frame of the program below the handler.
+    A clause that names one type and raises another is a translation, which is meant to have one name.
+    """
+    traceback = exception.__traceback__
+    if (
+        traceback is None
+        or not expect_raise(exception)
+        or is_raised_next(exception)
+        or watch_exit(exception)
+    ):
+        return False
+    code = traceback.tb_frame.f_code
+    if not catches_everything(code, traceback.tb_frame.f_lasti) and "HTTPException" not in code.co_names:
+        return False
+    callees = (frame.f_code for frame, _ in walk_tb(traceback) if frame.f_code is not code)
+    # The endings and the angle brackets leave out Cython, generated code and comprehensions.
+    files = (each.co_filename for each in callees if not each.co_name.startswith("<"))
+    return not any(file.endswith(".py") and not is_library(file) for file in files)
 
 
 def watch_exit(exception: BaseException) -> Callable[[], bool] | None:

@@ -96,6 +96,39 @@ def test_outer_handler_that_wraps_a_logged_exception_does_not_count_again(tmp_pa
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    ("call", "clause", "wrapper", "expected"),
+    [
+        ("{}.popitem", "except Exception", "Refused", BUG),
+        ("{}.popitem", "except KeyError", "HTTPException", BUG),
+        ("{}.popitem", "except KeyError", "Refused", WRAPPER),
+        ("weigh", "except Exception", "Refused", WRAPPER),
+    ],
+)
+def test_logged_text_brings_its_exception_if_the_wrapper_would_hide_it(
+    tmp_path, call, clause, wrapper, expected
+):
+    handler = in_handler(
+        f"log.error(f'no {{error}}'); raise {wrapper}()", call=call, clause=f"{clause} as error"
+    )
+    assert count(report(tmp_path, f"{HELPERS}HTTPException = Refused\n{handler}")) == expected
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("outer", "expected"),
+    [
+        ("log.error(f'no {sys.exception()}')", {"no 'grams'": 2}),
+        ("traceback.print_exc()", BUG),
+        ("log.error('the job failed')", {"rolled back": 2, "the job failed": 2}),
+    ],
+)
+def test_sentence_before_a_raise_never_hides_what_an_outer_handler_logs(tmp_path, outer, expected):
+    program = HELPERS + in_handler("log.error('rolled back'); raise", outer=outer)
+    assert count(report(tmp_path, program)) == expected
+
+
+@pytest.mark.long
 def test_log_call_stays_an_error_if_nobody_reports_what_its_handler_raises(tmp_path):
     handlers = {
         "log.error('left out'); raise Refused()": {"left out": 2},

@@ -11,11 +11,9 @@ from aggregator.records.record import ExceptionInfo, Frame, Link, bare_name
 from aggregator.signature.frames import APP, place_of
 
 _RAISE = re.compile(r"raise[ (]++([\w.]{1,300}+)")
-_CYTHON = (
-    ".pyx",
-    ".pxi",
-    ".pxd",
-)  # These files have relative paths, so they look like the program's own.
+# Cython's files have relative paths, so they look like the program's own.
+_CYTHON = (".pyx", ".pxi", ".pxd")
+_BAD_INPUT = ("DecodeError", "ParseError", "ParserError", "ScannerError", "ValidationError")
 
 
 def find_link(exceptions: list[ExceptionInfo], index: int) -> Link:
@@ -41,6 +39,18 @@ def is_raised_for(raised: ExceptionInfo, caught: ExceptionInfo) -> bool:
     # The type differs if the statement itself has crashed, as in `raise Refused(error.reason)`.
     statement = _RAISE.match(frame.source.lstrip())
     return bool(statement) and bare_name(raised.type) in statement[1].split(".")
+
+
+def is_translated_input(caught: ExceptionInfo) -> bool:
+    """Return whether a handler without `from` has caught a library's complaint about its input.
+
+    The message of such an exception differs with each input. It must not split `raise AppError("no JSON")`, only
+    because a function of the program stands between the handler and the parser.
+    """
+    is_from_library = bool(caught.frames) and (
+        place_of(caught.frames[-1]).rank != APP or not _is_written(caught.frames[-1])
+    )
+    return caught.link == "context" and is_from_library and caught.type.endswith(_BAD_INPUT)
 
 
 def _has_own_callee(caught: ExceptionInfo) -> bool:

@@ -36,7 +36,7 @@ from aggregator.signature import browsers, minified
 from aggregator.signature.ci_title import make_ci_title
 from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
-from aggregator.signature.handlers import find_link
+from aggregator.signature.handlers import find_link, is_translated_input
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.missing import Missing, find_missing, find_missing_in_database
 from aggregator.signature.source import has_format, replace_words
@@ -249,9 +249,10 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
         yield
         is_firefox = (types[index], record.message_of(index)) == ("InternalError", "too much recursion")
         lines.append(("type", "RangeError" if is_firefox else types[index]))
-        lines.append(("message", template_of(record, index)))
-        lines += describe_status(record, index)
-        lines += _describe_subject(record.exceptions[index], record.message_of(index))
+        if not is_translated_input(record.exceptions[index]):
+            lines.append(("message", template_of(record, index)))
+            lines += describe_status(record, index)
+            lines += _describe_subject(record.exceptions[index], record.message_of(index))
         if index != root:
             raised = _last_place(_path_of(record, index))
             lines.append(("raised in", _write_places(record, index, [raised])[0]))

@@ -173,9 +173,8 @@ def _gives_way(record: ErrorRecord, index: int, inner: list[int], where: str) ->
         )
     if first.link == "member" and (len(inner) == 1 or not message):
         return True
-    if (
-        bare_name(first.type) in _CANCELLATIONS
-    ):  # A time limit says more than the cancellation that it causes.
+    # A time limit says more than the cancellation that it causes.
+    if bare_name(first.type) in _CANCELLATIONS:
         return False
     repeats_type = bare_name(message.partition(": ")[0]) == bare_name(first.type)
     is_wrapper = bare_name(outer.type) in _WRAPPERS or _FIXED_TEXT.match(message)
@@ -193,4 +192,6 @@ def _buries_reason(kind: str, message: str, inner_kind: str, reason: str, where:
         return False
     if not _LETTER.search((before + after).replace(bare_name(inner_kind), "")):
         return not _NETWORK_FAILURE.search(kind)
-    return is_cut_before(kind, message[: len(before) + 2 * READ], reason[:READ], where)
+    # A sentence may have one or two words of the reason by chance, unless they follow a colon or the like.
+    is_quoted = len(reason.split()) > 2 or before.rstrip(" ").endswith((":", "-", "(", "[", "\n"))
+    return is_quoted and is_cut_before(kind, message[: len(before) + 2 * READ], reason[:READ], where)

@@ -74,6 +74,13 @@ def library(second):
         json.loads("{" if second else "")
     except ValueError:
         raise Refused("no JSON")
+def parse(text):
+    return json.loads(text)
+def parser(second):
+    try:
+        parse("{" if second else "")
+    except ValueError:
+        raise Refused("no JSON")
 def generated(second):
     try:
         delattr(Parcel(), "grams") if second else setattr(Parcel(), "label", "")
@@ -120,6 +127,7 @@ TITLES = {
     "lookup": ["Refused: no weight in program.lookup"],
     "comprehension": ["Refused: no weight in program.comprehension"],
     "library": ["Refused: no JSON in program.library"],
+    "parser": ["Refused: no JSON in program.parse"],
     "generated": ["Refused: it is sealed in program.generated"],
     "disowned": ["Refused: no weight in program.disowned"],
     "crash": ["AttributeError: 'KeyError' object has no attribute 'reason' in program.crash"],

@@ -14,9 +14,18 @@ _NO_FILE = re.compile(r"^in \S{1,256}:\d{1,9}$")
 _REST_OF_NAME = re.compile(r"^ {0,40}[│|] \w{1,256}+ {1,256}+[│|]")
 _MARKED = re.compile(r"^[❱>] {1,9}\d{1,9} (?P<source>.*)")
 _VALUE = re.compile(r"^(?:  \|)? {4}[ │|]{0,300}+(?:└ |-> )")
+# A frame and its source line, followed by loguru's values. A value may have several lines.
+_FRAME_WITH_VALUES = re.compile(
+    rf'^([ |>]{{2,44}}+File ".*+\n.*+)\n{_VALUE.pattern}.*+(?:\n(?:  \|)? {{4}}.*+)*+', re.MULTILINE
+)
 _CAUGHT = re.compile(
     r'^((?: {2,40}\| )?)>(?= File ")'
 )  # loguru marks the frame that caught the exception
+
+
+def drop_values(text: str) -> str:
+    """Return a log without the values of variables that loguru shows in its tracebacks."""
+    return _FRAME_WITH_VALUES.sub(r"\1", text) if "└ " in text or "-> " in text else text
 
 
 def make_plain(lines: Numbered) -> Numbered:

@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+from aggregator.output.pretty import drop_values
 from aggregator.records.breadcrumbs import outline_breadcrumb, outline_span_name
 from aggregator.records.dependency_logs import outline_dependency_logs
 from aggregator.records.facts import select_machine_facts, select_versions
@@ -41,7 +42,7 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     is_sdk = is_from_sdk(record)
     record = outline_dependency_logs(record)
     logs = map(outline_breadcrumb, record.logs) if is_sdk else record.logs
-    logs = _hide_call_logs(list(logs))
+    logs = _hide_across_lines(list(logs))
     # Quoted values are masked here already, because the rules may not recognise a text that a reader has shortened.
     public = ErrorRecord(
         message=hide_quoted_values(record.message),
@@ -68,10 +69,10 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     return withhold_variables(public, allowed=False)
 
 
-def _hide_call_logs(lines: list[str]) -> list[str]:
-    """A call log of Playwright spans many lines, so they are read together."""
+def _hide_across_lines(lines: list[str]) -> list[str]:
+    """Playwright's call logs and loguru's tracebacks span many lines, so the lines are read together."""
     text = "\n".join(lines)
-    return lines if (hidden := hide_call_log(text)) == text else hidden.split("\n")
+    return lines if (hidden := hide_call_log(drop_values(text))) == text else hidden.split("\n")
 
 
 def is_from_sdk(record: ErrorRecord) -> bool:

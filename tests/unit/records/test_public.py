@@ -138,3 +138,27 @@ def test_each_field_of_a_record_is_either_public_or_known_to_be_withheld():
         name for name in record.__struct_fields__ if getattr(record, name) != getattr(public, name)
     ]
     assert withheld == ["user", "stack_trace", "log_fields"]
+
+
+LOGURU = """ERROR    | __main__:log_in:10 - login failed
+Traceback (most recent call last):
+
+> File "/srv/crawl.py", line 8, in log_in
+    fill("#pw", typed, table)
+    │           │      └ name
+    │           │        Marta Lindqvist
+    │           └ 'Heron4lantern!'
+    └ <function fill at 0x7f2f1b3b84a0>
+
+TimeoutError: too slow
+the plan has one change:
+    -> replace the disk"""
+
+
+@pytest.mark.parametrize("text", [LOGURU, LOGURU.replace("│", "|").replace("└", "->")])
+@pytest.mark.parametrize("is_one_entry", [True, False])
+def test_values_in_a_traceback_of_loguru_are_not_published(text, is_one_entry):
+    record = ErrorRecord(message="failed", logs=[text] if is_one_entry else text.split("\n"))
+    lines = text.split("\n")
+    assert select_public(record, everything=False).logs == lines[:5] + lines[9:]
+    assert select_public(record, everything=True).logs == record.logs

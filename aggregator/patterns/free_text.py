@@ -52,10 +52,10 @@ def make_open_title(titles: Sequence[str]) -> str:
 def make_open(pattern: Pattern) -> Pattern:
     """Append a number to the `frames` of a learned pattern, so that narrower patterns can join it.
 
-    A pattern can only join one with a smaller name. The names of learned patterns begin with `p1-800` to `p1-fff`, and
-    this function finds one whose beginning grows with the length of the text. So a wider open pattern sorts before a
-    narrower one, and a short one sorts before more than 99 % of the patterns with `*`. It takes about 2,000 hashes,
-    and gives the same name on all nodes.
+    All releases name a group after its smallest member, so a pattern can only join one with a smaller name. The names
+    of learned patterns begin with `p1-800` to `p1-fff`, and this function finds one whose beginning grows with the
+    length of the text. So a wider open pattern sorts before a narrower one, and a short one sorts before more than 99 %
+    of the patterns with `*`. It takes about 2,000 hashes, and gives the same name on all nodes.
     """
     length = min(len(_WORD_OR_SIGN.findall(pattern.text)), 0xFF)
     numbered = (replace(pattern, frames=f"{pattern.frames}{BEFORE_NUMBER}{each}") for each in count())

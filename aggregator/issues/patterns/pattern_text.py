@@ -39,7 +39,7 @@ def read_shown_pattern(body: str) -> ShownPattern | None:
 def write_pattern_line(pattern: Pattern | None, groups: int, sample: ErrorRecord | None) -> str:
     if pattern is None:
         return ""
-    text = truncate(redact_strictly(pattern.text.replace(Q, "'…'")), TEXT_BYTES)
+    text = truncate(redact_strictly(pattern.text.replace(Q, "'…'").replace("\n", " / ")), TEXT_BYTES)
     sentences = [f"**Pattern:** {code_span(text)}."]
     if values := _find_public_values(pattern, sample):
         sentences.append(f"Some values: {', '.join(map(code_span, values))}.")

@@ -35,6 +35,7 @@ from aggregator.client.marks import (
     inherit_report,
     is_shown_by,
     mark_line,
+    mark_replaceable,
     mark_sentence,
     mark_shown,
     take_line,
@@ -44,6 +45,7 @@ from aggregator.client.reraise import (
     is_hidden_next,
     is_raised_again,
     is_raised_next,
+    is_translated_next,
     is_wrapped_next,
     watch_exit,
     with_callers,
@@ -375,30 +377,42 @@ class Hooks:
             return
         if exception is None and told is not None and is_hidden_next(told):
             exception = told
-        if exception is None:
-            place = find_place(caller, call.extra)
-            if told is None:
-                self._report_sentence(call, place, hook, options)
-            else:
-                self._report_told(call, told, place, hook, options)
-            return
+        if exception is not None:
+            if not is_ahead and _is_raised_further(exception):
+                options["held_since"], call.is_held = time.monotonic(), True
+            self._report_shown(call, exception, caller, hook, options)
+        elif told is not None:
+            self._report_told(call, told, find_place(caller, call.extra), hook, options)
+        else:
+            self._report_sentence(call, find_place(caller, call.extra), hook, options)
+
+    def _report_shown(
+        self,
+        call: LogCall,
+        exception: BaseException,
+        caller: FrameType,
+        hook: str,
+        options: dict[str, Any],
+    ) -> None:
+        """Report a call whose exception is the error."""
         with contextlib.suppress(Exception):  # The class may refuse attributes.
             mark_shown(exception, caller)
         will_raise = expect_raise(exception)
-        if not is_ahead and (will_raise or (exception is sys.exception() and is_raised_next(exception))):
-            options["held_since"], call.is_held = time.monotonic(), True
         if will_raise and not is_raised_again(exception) and not watch_exit(exception):
             options["handled"] = False  # The report stands for the exception that the handler raises.
         if call.needs_place(exception) and hook == "logging":
             place = find_place(caller, call.extra)
             options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(place)[:2])
+        is_replaceable = call.is_held and not find_report(exception) and is_translated_next(exception)
         self._report_exception(exception, call.text, hook, options)
+        if is_replaceable:
+            mark_replaceable(exception)
 
     def _report_told(
         self, call: LogCall, told: BaseException, place: FrameType, hook: str, options: dict[str, Any]
     ) -> None:
         """Report a call whose text has the type or the message of the exception that is being handled."""
-        if expect_raise(told) or is_raised_next(told):
+        if _is_raised_further(told):
             options["held_since"], call.is_held = time.monotonic(), True
         if is_raised_again(told):
             with with_callers(told):
@@ -485,6 +499,10 @@ class Hooks:
         if hook == "logging" and self.client.settings.log_lines:
             options["context"] = {"logged": text.partition("\n")[0]}
         self.capture(hook, exception, shown=(text, watch_exit(exception)), **options)
+
+
+def _is_raised_further(exception: BaseException) -> bool:
+    return exception is sys.exception() and (expect_raise(exception) or is_raised_next(exception))
 
 
 def _find_caught_in(frame: FrameType) -> BaseException | None:

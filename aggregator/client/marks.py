@@ -119,6 +119,12 @@ def mark_line(exception: BaseException, record_id: str) -> None:
     object.__setattr__(exception, LINE, record_id)
 
 
+def mark_replaceable(exception: BaseException) -> None:
+    """Let the report of a wrapper replace the report of `exception`, as it replaces a log line."""
+    object.__setattr__(exception, WRAPPED, True)
+    mark_line(exception, find_report(exception))
+
+
 def mark_shown(exception: BaseException, caller: FrameType) -> None:
     """Note that `caller` logs or prints the exception. The mark ends when the exception leaves its handler."""
     object.__setattr__(exception, SHOWN, (id(exception.__traceback__), id(caller.f_code)))

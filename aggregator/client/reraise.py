@@ -17,6 +17,7 @@ from aggregator.client.marks import expect_raise
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
+    from types import FrameType
 
 _EXITS = frozenset(("exit", "_exit", "SystemExit", "Exit"))
 _VARIABLE = ("LOAD_FAST", "LOAD_NAME", "LOAD_DEREF")
@@ -55,26 +56,39 @@ def is_raised_next(exception: BaseException) -> bool:
 
 
 def is_hidden_next(exception: BaseException) -> bool:
-    """Whether its handler goes on to raise an exception that would have the same name for different bugs.
+    """Whether the program's handler goes on to raise an exception that would have one name for different bugs.
 
-    Without `from`, the node names a wrapper after the bug only if that has a frame of the program below the handler.
     A clause that names one type and raises another is a translation, which is meant to have one name.
     """
+    handler = _find_replacing_handler(exception)
+    if handler is None or is_library(handler.f_code.co_filename):
+        return False
+    return (
+        catches_everything(handler.f_code, handler.f_lasti) or "HTTPException" in handler.f_code.co_names
+    )
+
+
+def is_translated_next(exception: BaseException) -> bool:
+    """Whether a dependency goes on to raise its own exception instead. Only that one reaches the program's frames."""
+    handler = _find_replacing_handler(exception)
+    return handler is not None and is_library(handler.f_code.co_filename)
+
+
+def _find_replacing_handler(exception: BaseException) -> FrameType | None:
+    """Return the handler if it goes on to raise an exception that the node will not name after this one.
+
+    Without `from`, the node does that only if the exception has a frame of the program below the handler.
+    """
     traceback = exception.__traceback__
-    if (
-        traceback is None
-        or not expect_raise(exception)
-        or is_raised_next(exception)
-        or watch_exit(exception)
-    ):
-        return False
-    code = traceback.tb_frame.f_code
-    if not catches_everything(code, traceback.tb_frame.f_lasti) and "HTTPException" not in code.co_names:
-        return False
-    callees = (frame.f_code for frame, _ in walk_tb(traceback) if frame.f_code is not code)
-    # The endings and the angle brackets leave out Cython, generated code and comprehensions.
+    if traceback is None or not expect_raise(exception):
+        return None
+    if is_raised_next(exception) or watch_exit(exception):
+        return None
+    handler = traceback.tb_frame
+    callees = (frame.f_code for frame, _ in walk_tb(traceback) if frame.f_code is not handler.f_code)
+    # The ending and the angle bracket leave out Cython, generated code and comprehensions.
     files = (each.co_filename for each in callees if not each.co_name.startswith("<"))
-    return not any(file.endswith(".py") and not is_library(file) for file in files)
+    return None if any(file.endswith(".py") and not is_library(file) for file in files) else handler
 
 
 def watch_exit(exception: BaseException) -> Callable[[], bool] | None:

@@ -167,3 +167,36 @@ def test_handler_has_the_same_name_with_and_without_from(tmp_path):
         records = report(tmp_path, HELPERS + in_handler(handler))
         names |= {sign(msgspec.convert(each, ErrorRecord)).name for each in records}
     assert len(names) == 1
+
+
+WIRE = """
+import logging
+log = logging.getLogger("wire")
+class WireError(Exception):
+    pass
+def send(encode):
+    try: encode()
+    except Exception as error:
+        {}
+        raise WireError("nothing was sent")
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("call", "encode", "expected"),
+    [
+        ("log.exception('why')", "{}.popitem", "WireError"),
+        ("log.error(f'no {error}')", "{}.popitem", "WireError"),
+        ("log.error('left out')", "{}.popitem", "WireError"),
+        ("log.exception('why')", "weigh", "KeyError"),
+    ],
+)
+def test_handler_of_a_dependency_counts_once_with_a_frame_of_the_program(
+    tmp_path, call, encode, expected
+):
+    (root := tmp_path / "site-packages").mkdir()
+    (root / "wire.py").write_text(WIRE.format(call))
+    program = f"{HELPERS}sys.path.append({str(root)!r})\nimport wire\nwire.send({encode})"
+    (record,) = report(tmp_path, program)
+    assert (record["type"], record["count"], record["ended"]) == (expected, 1, True)

@@ -16,7 +16,7 @@ _MARKED = re.compile(r"^[❱>] {1,9}\d{1,9} (?P<source>.*)")
 _VALUE = re.compile(r"^(?:  \|)? {4}[ │|]{0,300}+(?:└ |-> )")
 # A frame and its source line, followed by loguru's values. A value may have several lines.
 _FRAME_WITH_VALUES = re.compile(
-    rf'^([ |>]{{2,44}}+File ".*+\n.*+)\n{_VALUE.pattern}.*+(?:\n(?:  \|)? {{4}}.*+)*+', re.MULTILINE
+    rf'^([ |>]{{2,44}}+File ".*+\n.*+)\n{_VALUE.pattern}.*+(?>(?:\n(?:  \|)? {{4}}.*+)*)', re.MULTILINE
 )
 _CAUGHT = re.compile(
     r'^((?: {2,40}\| )?)>(?= File ")'

@@ -8,6 +8,7 @@ from aggregator.patterns.book import PatternBook, would_end_rule
 from aggregator.patterns.free_text import FLOOD, make_open, make_open_text, make_open_title, match_open
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.statement import Statement
+from aggregator.patterns.words import OPEN_END
 from aggregator.rule import Rule
 from aggregator.signature.title import make_title
 from aggregator.signature.values import Q
@@ -67,7 +68,8 @@ def _learn_free_text(
     if len(free) < FLOOD:
         return None
     first, text = free[0], make_open_text([each.message for each in free[:FLOOD]])
-    if _is_too_long(first.type, text):
+    # Errors whose messages are equal as far as a statement has them quote no free text.
+    if OPEN_END not in text or _is_too_long(first.type, text):
         return None
     pattern = make_open(Pattern(text, title, first.service, first.type, first.frames, at=int(now)))
     return pattern, [each for each in free if match_open(text, each.message)]

@@ -1,6 +1,7 @@
 """The patterns with an open end that a node learns from messages that quote free text."""
 
 import pytest
+from msgspec.structs import replace
 
 from aggregator.patterns.book import find_value
 from aggregator.patterns.index import StatementIndex
@@ -137,3 +138,9 @@ def test_open_end_of_an_earlier_release_still_needs_a_word_for_its_star():
     pattern = Pattern("Unknown string format: *⋯", service="shop", frames=state("").frames)
     assert find_value(pattern, state("Unknown string format: next week")) == "next"
     assert not matches(pattern, state("Unknown string format: EPIPE again"))
+
+
+@pytest.mark.parametrize("message", ["17", "the cart is empty"])
+def test_errors_with_equal_statements_make_no_pattern(message):
+    same = state(message)
+    assert learn_from(replace(same, signature=f"s1-{n}", group=f"s1-{n}") for n in range(60)) is None

@@ -182,7 +182,7 @@ class Client:
                 self._worker.withdraw(line_id)
             self.withdraw_sentence(exception)
             mark = Mark((record_id, place))
-            mark.release, mark.chain = self._release, snapshots
+            mark.release, mark.chain = self.release_held, snapshots
             mark.catches = earlier.catches if earlier else Catches(exception)
             object.__setattr__(exception, MARK, mark)
         return record_id
@@ -192,7 +192,8 @@ class Client:
         if record_id := take_sentence(exception):
             self._worker.withdraw(record_id)
 
-    def _release(self) -> None:
+    def release_held(self) -> None:
+        """Send the reports that wait for the outcome of an exception, because it leaves this process."""
         self.worker.release()
         if "wait" in self.settings.hooks:
             self.worker.hand_over()

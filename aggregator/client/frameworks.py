@@ -14,6 +14,7 @@ import traceback
 
 from aggregator.client.authors.formats import installers
 from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
+from aggregator.client.marks import inherit_report
 from aggregator.client.printed import is_drawn
 
 TYPE_CHECKING = False
@@ -51,6 +52,10 @@ class Frameworks:
             "loguru._handler": self._hook_loguru,
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
+            "multiprocessing.pool": lambda module: self._hook_failed_work(module.ExceptionWithTraceback),
+            "joblib.externals.loky.process_executor": lambda module: self._hook_failed_work(
+                module._ExceptionWithTraceback
+            ),
             "multiprocessing.spawn": self._hook_start_of_children,
             "joblib.externals.loky.backend.spawn": self._hook_start_of_children,
             "loky.backend.spawn": self._hook_start_of_children,
@@ -262,6 +267,21 @@ class Frameworks:
             print_exc(*args, **kwargs)
 
         traceback.print_exc = report_and_print
+
+    def _hook_failed_work(self, carrier: Any) -> None:
+        """A pool's worker sends its exception to the parent in this class. The parent may then kill the worker."""
+        initialise = carrier.__init__
+
+        @functools.wraps(initialise)
+        def release_and_initialise(instance: Any, exception: Any, *args: Any, **kwargs: Any) -> None:
+            with contextlib.suppress(Exception):
+                inherit_report(
+                    exception
+                )  # The mark travels with the exception, so the parent does not count it.
+                self._hooks.client.release_held()
+            initialise(instance, exception, *args, **kwargs)
+
+        carrier.__init__ = release_and_initialise
 
     def _hook_start_of_children(self, spawn: Any) -> None:
         """A child that does not start by a fork knows nothing of an `install()` in the main function."""

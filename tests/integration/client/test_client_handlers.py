@@ -200,3 +200,30 @@ def test_handler_of_a_dependency_counts_once_with_a_frame_of_the_program(
     program = f"{HELPERS}sys.path.append({str(root)!r})\nimport wire\nwire.send({encode})"
     (record,) = report(tmp_path, program)
     assert (record["type"], record["count"], record["ended"]) == (expected, 1, True)
+
+
+POOL = """
+import multiprocessing
+def work(_):
+    try: weigh()
+    except KeyError:
+        {}
+        raise Refused()
+try:
+    with multiprocessing.get_context("fork").Pool(1) as pool: pool.map(work, [1])
+except Refused: {}
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("call", "parent", "expected"),
+    [
+        ("log.exception('why')", "pass", "KeyError"),
+        ("log.exception('why')", "log.exception('failed')", "KeyError"),
+        ("log.error('left out')", "pass", "left out"),
+    ],
+)
+def test_held_report_of_a_worker_arrives_before_its_pool_kills_it(tmp_path, call, parent, expected):
+    patient = "import aggregator.client.handover as h\nh.ONCE_SECONDS = h.MINUTE_SECONDS = 60\n"
+    assert count(report(tmp_path, HELPERS + patient + POOL.format(call, parent))) == {expected: 1}

@@ -31,7 +31,7 @@ def find_value(pattern: Pattern, statement: Statement) -> str | None:
 def _is_covered(pattern: Pattern, statement: Statement) -> bool:
     if statement.is_fixed or pattern.scope != statement.scope:
         return False
-    # Of two merged patterns, all nodes treat the one with the larger name as the member.
+    # When two patterns merge, all nodes treat the pattern with the larger name as the member.
     if is_pattern(statement.group) and statement.group <= pattern.name:
         return False
     return match_open(pattern.text, statement.message)

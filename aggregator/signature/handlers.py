@@ -54,7 +54,7 @@ def is_translated_input(caught: ExceptionInfo) -> bool:
 
 
 def _has_own_callee(caught: ExceptionInfo) -> bool:
-    """Without one, the handler only translates the exception of a library or of a lookup."""
+    """Without a frame of the program below it, a handler only translates the exception of a library or of a lookup."""
     handler = place_of(caught.frames[0])
     # A comprehension has the place of its function, or no function, so all versions of Python give the same answer.
     places = (place_of(frame) for frame in caught.frames[1:] if _is_written(frame))

@@ -112,8 +112,8 @@ class Budget:
         self._last_turn, self._jitter = now, self._draw()
 
     def _is_made_everywhere(self, decision: Decision) -> bool:
-        """Every node finds outages and the members of patterns, and ends a mute in the name of its author."""
-        if decision.kind == kinds.MERGE.name:
+        """Every node finds outages, links and the members of patterns, and ends a mute in the name of its author."""
+        if decision.kind in (kinds.MERGE.name, kinds.CONTINUES.name):
             return is_automatic(decision)
         return decision.kind == kinds.OUTAGE.name or (
             decision.kind == kinds.MUTE.name and decision.origin != self._peer

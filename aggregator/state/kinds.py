@@ -37,6 +37,7 @@ from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
 from aggregator.state.invitations import InvitationUse
 from aggregator.state.jobs import ScheduledJob
+from aggregator.state.links import Beginning
 from aggregator.state.news import Announcement
 from aggregator.state.patterns import Pattern
 from aggregator.state.provenance import Provenance
@@ -122,6 +123,8 @@ PULL_ROUND = Declared("pull-round", OF_ISSUE, PullRound)
 JOB = Declared("job", OF_GROUP, ScheduledJob)  # a scheduled job, under the group of its missed runs
 RUNS = Declared("runs", OF_NAME, ServiceRuns)  # the recent releases of a service in one environment
 MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
+# newer name, older name: the first occurrence under the newer name (see `links`)
+CONTINUES = Declared("continues", OF_TWO_NAMES, Beginning)
 PATTERN = Declared("pattern", OF_NAME, Pattern)  # the messages that are counted under that name
 RULE = Declared("rule", OF_NAME, Rule)  # who hears of which errors
 # a scope: Unix milliseconds; its samples until then are erased

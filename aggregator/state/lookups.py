@@ -9,7 +9,8 @@ from aggregator.state import kinds
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
-from aggregator.state.patterns import Pattern, index_patterns, is_pattern
+from aggregator.state.links import Link, index_links
+from aggregator.state.patterns import Pattern, index_patterns, is_automatic, is_pattern
 from aggregator.state.rules import Rules, index_rules
 from aggregator.state.runs import ServiceRuns
 from aggregator.state.shared import SharedState
@@ -55,9 +56,43 @@ def _merged(decisions: Iterator[Decision]) -> dict[str, _Merged]:
 
 
 def canonical(shared: SharedState, group: str) -> str:
-    """The smallest name among merged groups. Every node uses it for all of them."""
+    """The name that every node uses for all merged groups: the smallest one that does not continue another error."""
     merged = shared.derived(kinds.MERGE.name, _merged).get(group)
-    return merged.smallest if merged else group
+    if merged is None:
+        return group
+    if not find_link(shared, merged.smallest):
+        return merged.smallest
+    return min((each for each in merged.groups if not find_link(shared, each)), default=merged.smallest)
+
+
+def links_of(shared: SharedState) -> Mapping[str, Sequence[Link]]:
+    """All links by their newer name, including those that have ended."""
+    return shared.derived(kinds.CONTINUES.name, index_links)
+
+
+def is_in_force(shared: SharedState, link: Link) -> bool:
+    """If a person merges the two errors after their link has ended, the result is an ordinary merge."""
+    merge = shared.find(kinds.MERGE, link.older, link.newer)
+    return merge is not None and bool(merge.value) and is_automatic(merge)
+
+
+def find_link(shared: SharedState, group: str) -> Link | None:
+    """The link by which this group continues an older error."""
+    return next((each for each in links_of(shared).get(group, ()) if is_in_force(shared, each)), None)
+
+
+def list_names(shared: SharedState, group: str) -> list[str]:
+    """This group and the errors that it continues, the newest first. The last one is the original name."""
+    names = [group]
+    while (link := find_link(shared, names[-1])) and link.older not in names:
+        names.append(link.older)
+    return names
+
+
+def list_links(shared: SharedState, group: str) -> list[Link]:
+    """The links in force among all groups that are one bug with `group`, the oldest first."""
+    links = filter(None, (find_link(shared, each) for each in joined(shared, group)))
+    return sorted(links, key=lambda each: (each.began.at, each.newer))
 
 
 def rules_of(state: SharedState) -> Rules:

@@ -60,6 +60,7 @@ DECIDING = (
     kinds.SUPPRESS.name,
     kinds.GENERATION.name,
     kinds.MERGE.name,
+    kinds.CONTINUES.name,
 )
 
 Place = tuple[str, str]  # repository, group

@@ -22,7 +22,13 @@ if TYPE_CHECKING:
 REMEMBERED = 20_000  # errors; further ones are judged each time
 # without one of these decisions, no error is resolved
 ENDING = (kinds.CLOSING.name, kinds.RESOLVE.name, kinds.SUPPRESS.name)
-ABOUT_MANY = (kinds.MERGE.name, kinds.OUTAGE.name, kinds.RULE.name, kinds.RENAMED.name)
+ABOUT_MANY = (
+    kinds.MERGE.name,
+    kinds.CONTINUES.name,
+    kinds.OUTAGE.name,
+    kinds.RULE.name,
+    kinds.RENAMED.name,
+)
 
 # The last run gave one of these reasons, and the error or its issue may have changed since.
 WAS_CLOSED = (Reason.CLOSED_QUIET, Reason.OLD_RELEASE, Reason.FLAPPING)

@@ -69,7 +69,7 @@ LAYERS = (
     {"signature", "cluster", "github", "occurrences"},
     {"machines", "patterns", "schedules"},
     {"issues"},
-    {"notify", "probes", "releases", "search"},
+    {"notify", "probes", "releases", "renames", "search"},
     {"ci"},
     {"pulls"},
 )

@@ -17,6 +17,7 @@ Messages are redacted first, so a record and its redacted copy have the same nam
 """
 
 import re
+from collections.abc import Sequence
 from functools import lru_cache
 from hashlib import blake2b
 from typing import NamedTuple
@@ -105,6 +106,8 @@ class Description(NamedTuple):
     lines: Lines  # these are hashed
     place: Place  # where the error was raised
     missing: Missing | None
+    frames: Sequence[Frame] = ()  # These are all frames of the root exception.
+    path: Sequence[Place] = ()  # These are the frames that count, the outermost first.
 
 
 def has_exception(record: ErrorRecord) -> bool:
@@ -270,11 +273,12 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
     if len(places) == 1:
         inner = places.pop()
         place = inner if inner.function else place
+    frames = record.exceptions[root].frames if path else ()
     for index in reversed(chain.causes):
         exception = record.exceptions[index]
         if missing := find_missing(exception.type, record.message_of(index), exception.frames):
-            return Description(lines, place, missing)
-    return Description(lines, place, None)
+            return Description(lines, place, missing, frames, path)
+    return Description(lines, place, None, frames, path)
 
 
 def _write_places(record: ErrorRecord, index: int, path: list[Place]) -> list[str]:

@@ -5,6 +5,7 @@ from aggregator.issues.patterns.pattern_plan import Plan
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.patterns.members import split_groups
 from aggregator.patterns.words import BadPattern
+from aggregator.renames.ending import unmute_split_errors
 from aggregator.state import SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of
 from node.api.errors.index import ErrorIndex
@@ -75,6 +76,7 @@ class PatternCommands:
             raise BadRequestError(f"the pattern {group} is already split; its counts keep that name")
         if not changes:
             raise BadRequestError(f"{group} was not merged with {second or 'any other error'}")
+        changes += unmute_split_errors(state, changes)
         if second and pattern and group == pattern.name:
             group = second  # the answer names the error that leaves
         deed, groups = (

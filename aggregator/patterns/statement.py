@@ -4,7 +4,7 @@ import msgspec
 
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import ErrorRecord, bare_name
-from aggregator.signature.s1 import Signed, digest, sign_and_describe
+from aggregator.signature.s1 import Description, Signed, digest, sign_and_describe
 from aggregator.steps import Slowly
 
 FRAMES_BYTES = 8
@@ -41,10 +41,16 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
 def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, Statement]]:
     """Sign a record. `service`: the name under which it is counted."""
     signed, described = yield from sign_and_describe(record)
+    return signed, make_statement(record, service, signed, described)
+
+
+def make_statement(
+    record: ErrorRecord, service: str, signed: Signed, described: Description
+) -> Statement:
     messages = [text for label, text in described.lines if label == "message"]
     rest = [f"{label} {text}" for label, text in described.lines if label != "message"]
     former = [line for line in rest if not line.startswith("status ")]
-    return signed, Statement(
+    return Statement(
         signature=signed.name,
         group=signed.group,
         title=signed.title,

@@ -25,3 +25,8 @@ def list_samples(db: Connection, after: int, last: int) -> list[Listed]:
     query = """SELECT rowid, id, peer, signature, service, is_copy FROM samples
         WHERE rowid > ? AND rowid <= ? ORDER BY rowid LIMIT ?"""
     return [Listed(*row) for row in db.execute(query, (after, last, ROWS))]
+
+
+def find_newest_rows(db: Connection) -> set[int]:
+    """The row of the last sample of each error and service."""
+    return {row for (row,) in db.execute("SELECT max(rowid) FROM samples GROUP BY signature, service")}

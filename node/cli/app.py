@@ -274,7 +274,7 @@ def add_decisions(verbs: Verbs) -> None:
     verb = verbs.add(
         "split",
         "triage.patterns.split",
-        "undo `merge`, remove a pattern, or take an error out of a pattern",
+        "undo `merge` or a link, end a pattern, or take an error out of it",
     )
     verb.text("name", ERROR, metavar="ERROR")
     verb.text(

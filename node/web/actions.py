@@ -26,7 +26,7 @@ def decide(node: Client, form: QueryParams) -> Response | View:
         )
     if action == "file":
         _file_now(node, names[0])
-    elif action == "merge":
+    elif action == "merge" or (action == "split" and names[1:]):
         node.decide(DecisionRequest(action=action, subject=names[0], other=names[1], further=names[2:]))
     else:
         length = int(seconds or 0)

@@ -21,6 +21,7 @@ from aggregator.text import plural, restore
 from node.api.schemas.errors import Series
 from node.api.words import answers as words
 from node.api.words import lifetime as lifetime_words
+from node.api.words import links as link_words
 from node.api.words import occurrences as occurrence_words
 from node.api.words import patterns as pattern_words
 from node.api.words import releases as release_words
@@ -157,6 +158,7 @@ cast("Any", _templates).globals.update(
     occurrence_words=occurrence_words,
     pattern_words=pattern_words,
     release_words=release_words,
+    link_words=link_words,
     link=link,
     error_filters=ERROR_FILTERS,
     static_version=hashlib.sha256(b"".join(STATIC.values())).hexdigest()[:8],

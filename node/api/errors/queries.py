@@ -23,7 +23,7 @@ from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.records.sample import redact_again
 from aggregator.state import joined, kinds
 from aggregator.state.erasures import milliseconds
-from aggregator.state.lookups import pattern_of, patterns_of
+from aggregator.state.lookups import list_links, list_names, pattern_of, patterns_of
 from aggregator.state.outages import is_outage, outage_title
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
@@ -36,6 +36,7 @@ from node.api.errors.rows import Listing, RowBuilder
 from node.api.errors.search import BadFilterError, Matches, Search, Selection, cut_page, sum_up
 from node.api.errors.timeline import (
     decisions_of,
+    describe_link,
     events_of,
     find_newest_release,
     name_hosts,
@@ -129,15 +130,19 @@ class ErrorList:
         await run_in_slices(self._known.ledger.renew_ranks())
 
     def _name_row(self, row: ErrorRow) -> ErrorRow:
-        """A shared row with the title of its outage, or under the name of its pattern."""
+        """A shared row with the title of its outage, or under the name of its pattern or its original name."""
         if row.outage and row.members > 1:
             return replace(row, title=outage_title(self._state, row.outage, row.title))
         pattern = row.pattern and pattern_of(self._state, row.group)
-        if not pattern:
+        if pattern:
+            row = replace(row, signature=row.pattern, title=pattern.title)
+        elif list_links(self._state, row.group):
+            row = replace(row, signature=list_names(self._state, row.signature)[-1])
+        else:
             return row
         signatures = signatures_of(row.group, self._known)
         count, total = sum(map(self._known.ledger.count, signatures)), self.patterns.count(signatures)
-        return replace(row, signature=row.pattern, title=pattern.title, count=count, total=total)
+        return replace(row, count=count, total=total)
 
     async def _select(self, wanted: ErrorFilter, *, folded: bool) -> tuple[Selection, Matches]:
         return await self._search.select_with_matches(wanted, folded=folded)
@@ -210,6 +215,7 @@ class ErrorList:
             lifetime=first_seen
             and describe_lifetime(group, first_seen, parts, self._index, self._clock.now()),
             held=held,
+            links=[describe_link(each, self._known) for each in list_links(self._state, group)],
         )
 
     async def _list_held(self, _group: str, /) -> dict[str, str]:

@@ -14,11 +14,12 @@ from aggregator.counts.trend import HOUR, UNNAMED, Bins, Part, most_frequent
 from aggregator.issues.first_seen import FirstSeen
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import Decision, SharedState, canonical, kinds, machine_name
-from aggregator.state.lookups import machine_names
+from aggregator.state.links import Link
+from aggregator.state.lookups import find_link, machine_names
 from aggregator.state.patterns import is_automatic, is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
-from node.api.schemas.errors import DecisionRow, Event, Series, Shares
+from node.api.schemas.errors import DecisionRow, Event, LinkRow, Series, Shares
 from node.api.triage.deeds import deed_text, deeds_of, with_author
 
 MACHINES = 1_000  # that a brief answer names
@@ -166,6 +167,12 @@ def events_of(
     return [Event(rfc3339(at), text) for at, text in sorted(events, key=lambda each: each[0])]
 
 
+def describe_link(link: Link, known: Knowledge) -> LinkRow:
+    summary = known.ledger.summaries.get(link.newer)
+    title = summary.titles[0] if summary and summary.titles else ""
+    return LinkRow(name=link.newer, continues=link.older, since_release=link.began.release, title=title)
+
+
 def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:
     """The patterns and the decisions of people that are in force: about these groups, or all."""
     rows = [
@@ -187,11 +194,13 @@ def author_of(shared: SharedState, decision: Decision) -> str:
 
 
 def _is_about_member(shared: SharedState, decision: Decision) -> bool:
-    """A pattern stands for its merges, and its mute for those of its members. There may be a thousand of each."""
+    """A pattern stands for its merges, and its mute for those of its members. There may be a thousand of each.
+
+    Likewise, the mute of an error stands for the mutes of its later names. No person has decided their links.
+    """
     group = decision.names[0]
     if decision.kind == kinds.MERGE.name:
-        return is_pattern(group)
+        return is_pattern(group) or is_automatic(decision)
     whole = canonical(shared, group)
-    return (
-        decision.kind in (kinds.MUTE.name, kinds.SUPPRESS.name) and group != whole and is_pattern(whole)
-    )
+    is_member = group != whole and (is_pattern(whole) or find_link(shared, group) is not None)
+    return is_member and decision.kind in (kinds.MUTE.name, kinds.SUPPRESS.name)

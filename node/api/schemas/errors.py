@@ -219,13 +219,22 @@ class DecisionRow(msgspec.Struct, frozen=True):
     on_github: bool = False  # `by` is a login there
 
 
+class LinkRow(msgspec.Struct, frozen=True, kw_only=True):
+    """An error that continues an error of an earlier release, because a refactoring has only changed its name."""
+
+    name: str
+    continues: str
+    since_release: str
+    title: str = ""  # It is empty once the counts of `name` have expired.
+
+
 class Detail(OldRow, msgspec.Struct, frozen=True):
     """All that is known about one error."""
 
     group: str  # canonical
     repository: str  # of its issue; empty: no repository is configured
     errors: list[ErrorRow]
-    joined: list[str]  # groups that an operator merged with it
+    joined: list[str]  # groups that are merged or linked with it
     related: list[str]  # groups with the same type and place
     mute: dict[str, Any] | None
     records: list[dict[str, Any]]  # samples, redacted, the newest first
@@ -248,6 +257,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     held: dict[
         str, str
     ] = {}  # For the fault of a machine, these are the titles of the errors that it holds.
+    links: list[LinkRow] = []  # The oldest comes first. `joined` has these names, too.
 
 
 class Listed(msgspec.Struct, frozen=True):

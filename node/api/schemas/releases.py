@@ -4,7 +4,7 @@ from typing import Annotated
 
 import msgspec
 
-from node.api.schemas.errors import IssueRef
+from node.api.schemas.errors import IssueRef, LinkRow
 
 
 class ReleaseFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -84,6 +84,8 @@ class ServiceRelease(msgspec.Struct, frozen=True, kw_only=True):
     known: ErrorGroup = ErrorGroup()
     not_seen: ErrorGroup = ErrorGroup()
     rising: ErrorGroup = ErrorGroup()
+    links: list[LinkRow] = []  # These errors would be new if they did not continue another error.
+    further_links: int = 0  # The list omits this many.
 
     @property
     def has_failed(self) -> bool:

@@ -2,7 +2,6 @@
 
 import msgspec
 
-from aggregator import limits
 from aggregator.counts.release_names import shorten_release
 from aggregator.issues.text.advice import advise
 from aggregator.issues.triage.orders import reason_of
@@ -11,11 +10,13 @@ from aggregator.records.public import is_from_sdk, select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import list_context, trace
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
-from node.api.schemas.errors import Detail, ErrorRow, Lifetime
-from node.api.schemas.patterns import PatternRow
+from node.api.schemas.errors import Detail
 from node.api.words.answers import change_text, literal, reason_text, share_texts
 from node.api.words.code import code_facts
+from node.api.words.heading import fold_renamed
+from node.api.words.heading import heading_row as heading_row
 from node.api.words.lifetime import QUIET, list_months, list_quiet_facts
+from node.api.words.links import describe_link, write_split_command
 from node.api.words.occurrences import common_texts
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
@@ -23,41 +24,6 @@ from node.api.words.rules import rule_facts
 LOG_LINES = 20
 BLOCK_BYTES = 8_000
 ERRORS = 10  # titles of a merged group
-
-
-def heading_row(
-    rows: list[ErrorRow],
-    pattern: PatternRow | None = None,
-    title: str = "",
-    lifetime: Lifetime | None = None,
-) -> ErrorRow:
-    """The most frequent error of a group, with the age, trend and severity that the list gives the whole group."""
-    earliest = min(rows, key=lambda each: each.first_seen)
-    if lifetime and lifetime.first_seen < earliest.first_seen:  # The oldest member has been quiet.
-        earliest = msgspec.structs.replace(
-            earliest, first_seen=lifetime.first_seen, first_release=lifetime.first_release, new=False
-        )
-    row = msgspec.structs.replace(
-        max(rows, key=lambda each: (each.count, each.total)),
-        first_seen=earliest.first_seen,
-        first_release=earliest.first_release,
-        new=earliest.new,
-        last_seen=max(each.last_seen for each in rows),
-        at_least=any(each.at_least for each in rows),
-        rise=max(each.rise for each in rows),
-        severity=max((each.severity for each in rows), key=limits.SEVERITIES.index),
-    )
-    if pattern is None:
-        return msgspec.structs.replace(row, title=title or row.title)
-    count, total = sum(each.count for each in rows), sum(each.total for each in rows)
-    return msgspec.structs.replace(
-        row,
-        signature=pattern.name,
-        title=pattern.title,
-        count=count,
-        total=total,
-        affected=pattern.affected,
-    )
 
 
 def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
@@ -82,13 +48,21 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         return (
             f"The node has no counts of {exact_span(detail.group)}.\n\n{_list_facts(pattern)}".rstrip()
         )
-    row = heading_row(detail.errors, detail.pattern, detail.title, detail.lifetime)
-    others = [each for each in detail.errors if detail.title or each.signature != row.signature]
+    rows = fold_renamed(detail.errors, detail.links)
+    row = heading_row(rows, detail.pattern, detail.title, detail.lifetime)
+    others = [each for each in rows if detail.title or each.signature != row.signature]
     others.sort(key=lambda each: -each.total)
     facts = [
         ("Error", exact_span(detail.group if detail.title else row.signature)),
         *pattern,
         ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
+        *(
+            (
+                "Renamed",
+                f"{exact_span(describe_link(each))}. To undo this: `{write_split_command(each)}`",
+            )
+            for each in detail.links
+        ),
         ("Severity", row.severity),
         (
             "Seen",

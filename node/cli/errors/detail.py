@@ -29,7 +29,9 @@ from node.api.words.answers import (
     threshold_text,
 )
 from node.api.words.code import code_facts
+from node.api.words.heading import fold_renamed, heading_row
 from node.api.words.lifetime import QUIET, list_quiet_facts, name_month
+from node.api.words.links import list_link_facts, list_merged
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
 from node.cli.command import Answer, Cli
@@ -106,7 +108,9 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     elif detail.pattern:
         parts = pattern_texts(detail.pattern, detail.errors, detail.lifetime)
     else:
-        parts = [error_text(row) for row in detail.errors]
+        parts = [error_text(row) for row in fold_renamed(detail.errors, detail.links)]
+    if detail.links:
+        parts.append(fields(list_link_facts(detail.links)))
     if detail.held:
         parts.append(
             table(("HELD", "TITLE"), [(name[:NAME], title) for name, title in detail.held.items()], "")
@@ -117,7 +121,7 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
         *series_lines("By hour", detail.hours, "%H:%M"),
         *series_lines("By day", detail.days, "%d %b"),
         *_month_lines(detail.lifetime),
-        ("Merged with", [] if detail.pattern else detail.joined),
+        ("Merged with", [] if detail.pattern else list_merged(detail)),
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
         *wrap_fields(rule_facts(detail.rules)),
@@ -150,8 +154,6 @@ def pattern_texts(
     pattern: PatternRow, rows: list[ErrorRow], lifetime: Lifetime | None = None
 ) -> list[str]:
     """The pattern as one error, and its most frequent members."""
-    from node.api.words.markdown import heading_row
-
     facts = wrap_fields(pattern_facts(pattern))
     if not rows:
         return [fields([("Error", pattern.name), *facts, ("Times", 0)])]

@@ -184,6 +184,8 @@ class Tools:
             group.errors[:] = [
                 replace(each, title=_show_title(each.title)) for each in group.errors[:ROWS]
             ]
+        for found in verdict.services:
+            found.links[:] = [replace(each, title=_show_title(each.title)) for each in found.links]
         return format_json(verdict, -1)
 
     def _count_machines(self) -> str:

@@ -36,12 +36,13 @@ from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import Detail, ErrorRow
+from node.api.schemas.errors import Detail, ErrorRow, LinkRow
 from node.api.schemas.issues import Planned
 from node.api.schemas.patterns import MatchRequest, PatternRow
 from node.api.schemas.rules import RuleRow
 from node.api.words.answers import reason_text, threshold_text
-from node.api.words.markdown import heading_row
+from node.api.words.heading import fold_renamed, heading_row
+from node.api.words.links import list_link_facts
 from node.api.words.patterns import pattern_steps
 from node.api.words.rules import describe_rule, rule_facts
 from node.cli.command import PROBLEM, Answer, Cli, Usage
@@ -68,6 +69,7 @@ class Explained(OldExplained, msgspec.Struct, frozen=True, kw_only=True):
     pattern: PatternRow | None = None
     error: str = ""  # why a line is not a record
     rules: list[RuleRow] = []
+    links: list[LinkRow] = []
 
 
 class Previewed(msgspec.Struct, frozen=True, kw_only=True):
@@ -127,6 +129,8 @@ def explain_detail(detail: Detail) -> Answer:
     if detail.lifetime and not detail.errors:
         state = f"It has not occurred for more than {KEPT_DAYS} days, so no occurrence is stored."
         explained = replace(explained, steps=[("error", detail.group), ("state", state)])
+    if detail.links:
+        explained = replace(explained, group=detail.group, links=detail.links)
     explained = replace(explained, rules=detail.rules)
     return Answer(replace(explained, decision=detail.errors, pattern=detail.pattern), explained_text)
 
@@ -198,7 +202,7 @@ def explain_record(record: ErrorRecord | BadRecord) -> Answer:
 
 
 def explained_text(explained: Explained) -> str:
-    rows, pattern = explained.decision, explained.pattern
+    rows, pattern = fold_renamed(explained.decision, explained.links), explained.pattern
     severity = [("severity", explained.severity)] if explained.severity else []
     parts = [fields([*explained.steps, *severity, *wrap_fields(pattern_steps(pattern))])]
     for row in [heading_row(rows, pattern)] if pattern and rows else rows:
@@ -211,6 +215,8 @@ def explained_text(explained: Explained) -> str:
             *wrap_fields([*places, ("state", reason_text(row))]),
         ]
         parts.append(fields([*facts, *issues]))
+    if explained.links:
+        parts.append(fields(list_link_facts(explained.links, "renamed")))
     if explained.rules:
         parts.append(fields(wrap_fields(rule_facts(explained.rules, "rule"))))
     return "\n\n".join([*filter(None, parts), ""])

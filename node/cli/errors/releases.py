@@ -21,6 +21,7 @@ from node.api.schemas.releases import (
     ServiceRelease,
 )
 from node.api.words import releases as words
+from node.api.words.links import EXPLANATION, describe_link, write_split_command
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
 from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
 from node.config import SetupError
@@ -253,7 +254,19 @@ def _format_service(found: ServiceRelease) -> list[str]:
         for each in (*found.new.errors[:SHOWN], *found.returned.errors[:SHOWN])
         if not each.ignored and (each.began_in or each.same_title)
     ]
-    return [*parts, "\n".join(hints[:HINTS])] if hints else parts
+    return [*parts, *filter(None, ["\n".join(hints[:HINTS]), _format_links(found)])]
+
+
+def _format_links(found: ServiceRelease) -> str:
+    if not found.links:
+        return ""
+    lines = [f"{paint('Renamed', BOLD)}: {EXPLANATION}"]
+    for link in found.links[:SHOWN]:
+        lines.append(_fill(f"{describe_link(link)}: {link.title}"))
+        lines.append(f"  To undo this: {write_split_command(link)}")
+    if more := len(found.links[SHOWN:]) + found.further_links:
+        lines.append(f"and {more:,} more")
+    return "\n".join(lines)
 
 
 def _format_hints(error: ReleaseError, service: str) -> str:

@@ -1,0 +1,33 @@
+"""Errors that continue an earlier error, in words for people. The command line and the web page share them."""
+
+from collections.abc import Sequence
+
+from aggregator.counts.release_names import shorten_release
+from node.api.schemas.errors import Detail, LinkRow
+from node.api.words.answers import NAME
+
+EXPLANATION = "the same failure as in an earlier release, in refactored code"
+
+
+def describe_link(link: LinkRow) -> str:
+    return f"{link.name[:NAME]} continues {link.continues[:NAME]} since release {shorten_release(link.since_release)}"
+
+
+def write_split_command(link: LinkRow) -> str:
+    return f"aggregator split {link.name[:NAME]} {link.continues[:NAME]}"
+
+
+def list_link_facts(links: Sequence[LinkRow], label: str = "Renamed") -> list[tuple[str, str]]:
+    """Each command has a line of its own, so that it can be copied."""
+    lines = [
+        text
+        for each in links
+        for text in (describe_link(each), f"To undo this: {write_split_command(each)}")
+    ]
+    return [("" if number else label, text) for number, text in enumerate(lines)]
+
+
+def list_merged(detail: Detail) -> list[str]:
+    """The groups that share the error's issue for another reason than a link."""
+    newer = {each.name for each in detail.links}
+    return [name for name in detail.joined if name not in newer]

@@ -31,6 +31,7 @@ FEATURES = {
     "months": "the monthly counts of other machines",
     "quiet": "quiet issues, code owners, and the last changes of a failing line",
     "faults": "the faults of machines, and the errors that they hold",
+    "renames": "which errors continue an earlier one after a refactoring",
 }
 
 

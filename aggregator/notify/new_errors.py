@@ -1,6 +1,6 @@
 """Finds the errors that occur for the first time."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 
 from aggregator.counts.facets import Facet
 from aggregator.counts.writer import OVERFLOW
@@ -11,7 +11,7 @@ from aggregator.issues.outages.finding import FEWEST
 from aggregator.issues.rules.counting import facets_of
 from aggregator.schedules.entries import is_job
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.lookups import rules_of
+from aggregator.state.lookups import find_link, rules_of
 from aggregator.state.outages import (
     PREFIX,
     is_outage,
@@ -82,6 +82,7 @@ class NewErrors:
         self._known, self._window = known, window
         self._seen: set[str] | None = None
         self._since = 0.0  # Unix seconds; errors that began earlier are not new
+        self._continuing = set[str]()  # These new groups become news if their links end.
         self._limit = CauseLimit(known)
 
     def reset(self) -> None:
@@ -96,8 +97,10 @@ class NewErrors:
             else [each for each in lasting_outages(self._known.shared) if each not in self._seen]
         )
 
-    def take(self, now: float, settled: bool) -> Slowly[list[str]]:
-        """The groups that are new since the last call.
+    def take(
+        self, now: float, settled: bool, is_awaited: Callable[[str], bool] = lambda _: False
+    ) -> Slowly[list[str]]:
+        """The groups that are new since the last call. A group that `is_awaited` is left for a later call.
 
         A node that has just started learns old errors from others. So it waits until it has settled, and then returns
         only errors that began after its start.
@@ -109,6 +112,9 @@ class NewErrors:
             self._seen, self._since = groups, 0.0 if settled else now
         if not settled:
             return []
+        unseen, unlinked = groups - self._seen, self._continuing
+        self._continuing = {each for each in unseen if find_link(self._known.shared, each)}
+        groups = groups - self._continuing - set(filter(is_awaited, unseen))
         new, since = groups - self._seen, self._since
         # A pattern is news in the place of its members, unless one of them was known before.
         patterns = set(filter(is_pattern, (canonical(self._known.shared, each) for each in new)))
@@ -118,7 +124,7 @@ class NewErrors:
         found: list[str] = []
         for group in sorted(new):
             yield
-            if (yield from self._is_new(group, since, now)) and (
+            if (yield from self._is_new(group, since, now, is_late=group in unlinked)) and (
                 yield from self._has_room(group, lasting, now)
             ):
                 found.append(group)
@@ -135,7 +141,7 @@ class NewErrors:
             facets = filter(rules_of(known.shared).excludes, facets)
         return self._limit.admits(group, facets, now)
 
-    def _is_new(self, group: str, since: float, now: float) -> Slowly[bool]:
+    def _is_new(self, group: str, since: float, now: float, *, is_late: bool) -> Slowly[bool]:
         ledger, history, shared = self._known
         if returned_at(shared, group):
             return False  # see `news`
@@ -157,7 +163,9 @@ class NewErrors:
             return False
         windows = [window for each in signatures for window in ledger.windows_of(each)]
         total = yield from ledger.total(signatures)
-        if total is None or total.first < since or now > min(windows) + self._window + FRESH:
+        if total is None or total.first < since:
+            return False
+        if not is_late and now > min(windows) + self._window + FRESH:
             return False
         first = find_first_seen(group, self._known)
         return first is None or first.at >= total.first or group.startswith(OVERFLOW)

@@ -38,7 +38,8 @@ from aggregator.releases.outages import Blame, OutageInRelease, OutageJudge
 from aggregator.releases.returns import has_inherited_return
 from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.lookups import runs_of
+from aggregator.state.links import Link
+from aggregator.state.lookups import find_link, runs_of
 from aggregator.steps import Slowly
 
 FREQUENT = 5  # With this many occurrences in the baseline, an error's absence is worth noting.
@@ -188,6 +189,16 @@ class ReleaseReview:
             elif found.in_baseline >= FREQUENT:
                 others.not_seen.append(found)
         return others
+
+    def find_links(self, release: Release) -> Slowly[list[Link]]:
+        """The links of the release's errors that began after the baseline."""
+        baseline, links = self.find_baseline(release), list[Link]()
+        for entry in (yield from self._sort_entries([release]))[release]:
+            yield
+            link = find_link(self._known.shared, entry.group)
+            if link and not baseline.makes_known(link.began.release):
+                links.append(link)
+        return sorted(links, key=lambda each: (each.began.at, each.newer))
 
     def find_namesakes(self, release: Release, titles: Mapping[str, str]) -> Slowly[dict[str, str]]:
         """For each new group in `titles`, a known group of the same title that the release lacks, as after a rename."""

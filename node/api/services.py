@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from node.store.occurrences import OccurrenceStore
     from node.store.state import StateStore
     from node.tasks.issues import IssueService
+    from node.tasks.renames import RenameService
     from node.tasks.runs import RunService
     from node.tasks.schedules import ScheduleService
 
@@ -55,6 +56,7 @@ class Services:
     troubles: "TroubleWatch | None" = None
     faults: "FaultWatch | None" = None
     runs: "RunService | None" = None
+    renames: "RenameService | None" = None
 
     @cached_property
     def filers(self) -> "Filers":

@@ -92,6 +92,7 @@ class Notifier:
         self._pulls: list[News] = []
         self._dedup = Dedup()
         self._new = NewErrors(known, window)
+        self._is_awaited: Callable[[str], bool] = lambda _: False
         self._held = HeldErrors(known)
         self._turns = Turns(known)
         self._alerts = Alerts(context, known, window, cluster)
@@ -116,6 +117,10 @@ class Notifier:
     @property
     def dropped(self) -> int:
         return self._queues.dropped
+
+    def postpone(self, is_awaited: Callable[[str], bool]) -> None:
+        """A new error is not announced while it `is_awaited`."""
+        self._is_awaited = is_awaited
 
     def notifies(self) -> bool:
         return bool(self.offer) and self.directory().notifies()
@@ -239,7 +244,9 @@ class Notifier:
         if self._name_cause:
             for outage in self._new.new_outages():  # an older node begins them without a title
                 await self._name_cause(outage)
-        return await run_in_slices(self._new.take(self._context.clock.now(), self._is_settled()))
+        return await run_in_slices(
+            self._new.take(self._context.clock.now(), self._is_settled(), self._is_awaited)
+        )
 
     def _announce_new(self, new: list[str]) -> Slowly[None]:
         """One node announces all of them. A rank by repository fails where machines have different routes."""

@@ -13,6 +13,7 @@ from aggregator.state import Decision, kinds
 from aggregator.state.lookups import erasures_of
 from node import sandbox
 from node.api.commands import Commands
+from node.api.fleet.health import machines_without
 from node.api.fleet.settings import offer_repository
 from node.api.issues import filers, remote_runs
 from node.api.metrics import Metrics
@@ -52,6 +53,7 @@ from node.tasks.changes import ChangeService
 from node.tasks.comments import CommentService
 from node.tasks.issues import IssueService, OtherNodes
 from node.tasks.misses import MissService, Outlets
+from node.tasks.renames import FleetReadiness, RenameService
 from node.tasks.runs import RunService
 from node.tasks.schedules import ScheduleService
 from node.upgrade.fleet import keep_port
@@ -162,6 +164,7 @@ async def build(
         salts=[issue_key, fleet.id] if fleet else [issue_key],
         troubles=TroubleWatch(context, state, cluster, github, notifier),
         runs=RunService(context, state, ingest.run_files.list_programs),
+        renames=RenameService(known, state, clock, patterns, describe_readiness(cluster, joiner)),
     )
     notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(
@@ -183,6 +186,15 @@ def describe_others(cluster: "Cluster | None", joiner: Joiner, window: int) -> O
         return OtherNodes(joiner.why_not_file, may_mark_due=joiner.may_mark_due, window=window)
     election = cluster.election
     return OtherNodes(election.why_not, cluster.samples.read, TICK_DELAY, election.may_mark_due, window)
+
+
+def describe_readiness(cluster: "Cluster | None", joiner: Joiner) -> FleetReadiness:
+    if cluster is None:
+        return FleetReadiness(is_heard=lambda: not joiner.why_not_file(""))
+    return FleetReadiness(
+        is_heard=lambda: cluster.election.is_synced() and cluster.attendance.has_heard_all(),
+        knows_links=lambda: not machines_without(cluster, "renames"),
+    )
 
 
 def build_pulls(
@@ -210,7 +222,10 @@ async def connect(parts: Parts) -> None:
     services, counts, pulls = parts.services, parts.counts, parts.pulls
     state, issues, notifier = services.state, services.issues, services.notifier
     state.on_commit(lambda _facts, _decisions: services.context.settings.follow_fleet(state.shared))
-    issues.before_run(parts.patterns.catch_up)
+    if renames := services.renames:
+        issues.before_run(renames.wait_compared)  # It also brings the patterns up to date.
+        issues.postpone(renames.is_awaited)
+        notifier.postpone(renames.is_awaited)
     if troubles := services.troubles:
         issues.on_outcomes(lambda outcomes: notifier.on_outcomes(troubles.take_over(outcomes)))
     issues.on_outcomes(pulls.on_outcomes)
@@ -284,6 +299,8 @@ async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
     if keeper := services.ingest.batcher.keeper:
         nursery.start_soon(keeper.run)
     nursery.start_soon(parts.patterns.run)
+    if services.renames:
+        nursery.start_soon(services.renames.run)
     if services.cluster:
         nursery.start_soon(
             services.cluster.light.patterns.run, parts.patterns.catch_up, parts.patterns.find_ruled

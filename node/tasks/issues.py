@@ -137,6 +137,7 @@ class IssueService:
         self._retries: defaultdict[str, dict[str, RetryState]] = defaultdict(dict)
         self._listeners: list[Callable[[Sequence[Outcome]], None]] = []
         self._preparations: list[Callable[[], Awaitable[None]]] = []
+        self._is_awaited: Callable[[str], bool] = lambda _: False
         self._describe_cause: Callable[[ErrorRecord], str] = lambda _: ""
         self._hurry = trio.Event()
         self._bundling = trio.Lock()
@@ -173,6 +174,11 @@ class IssueService:
     def before_run(self, prepare: Callable[[], Awaitable[None]]) -> None:
         """Every run waits for `prepare`, which may raise `StoreError`."""
         self._preparations.append(prepare)
+
+    def postpone(self, is_awaited: Callable[[str], bool]) -> None:
+        """A group neither becomes due nor joins an outage while it `is_awaited`."""
+        self._is_awaited = is_awaited
+        self.outages.postpone(is_awaited)
 
     def on_outcomes(self, listener: Callable[[Sequence[Outcome]], None]) -> None:
         """Call `listener` after every run, with its outcomes."""
@@ -247,7 +253,15 @@ class IssueService:
             await self.outages.cover_new_errors()  # those that arrived during the review
             may_mark_due = cache(self._others.may_mark_due)
             due = await run_in_slices(self._schedule.newly_due(tick))
-            for some in chunks([(key, fact) for key, fact in due if may_mark_due(key.repository)]):
+            awaited = {key.group for key, _ in due if self._is_awaited(key.group)}
+            for group in awaited:  # It arrived during this run, so the next run judges it again.
+                self._known.shared.mark_changed(group)
+            due = [
+                (key, fact)
+                for key, fact in due
+                if may_mark_due(key.repository) and key.group not in awaited
+            ]
+            for some in chunks(due):
                 await self._state.merge(some, [])
             self._schedule.on_committed(tick)
             if ended := await run_in_slices(end_mutes(self._known, tick.policy)):

@@ -49,6 +49,12 @@ class OutageService:
         self._tried: dict[str, float] = {}  # elapsed seconds, by outage
         # For each cause, `read_cause` keeps its words and the elapsed time of the next attempt.
         self._words: dict[str, tuple[str, float]] = {}
+        self._is_awaited: Callable[[str], bool] = lambda _: False
+        self._postponed = set[str]()  # Awaited errors have these causes.
+
+    def postpone(self, is_awaited: Callable[[str], bool]) -> None:
+        """A group joins no outage while it `is_awaited`."""
+        self._is_awaited = is_awaited
 
     async def review(self) -> None:
         """Errors leave last, because those that come back together are the next outage."""
@@ -60,7 +66,12 @@ class OutageService:
     async def cover_new_errors(self, further: Iterable[str] = ()) -> None:
         """Look only at the causes that have spread since the last call, and at these."""
         async with self._lock:
-            if causes := self._known.ledger.take_spreading().union(further):
+            ledger = self._known.ledger
+            causes = ledger.take_spreading().union(further, self._postponed)
+            self._postponed = {
+                each for each in causes if any(map(self._is_awaited, ledger.groups_caused_by(each)))
+            }
+            if causes:
                 await self._commit(self._outages().cover(causes), [PREFIX + each for each in causes])
 
     async def name_cause(self, outage: str) -> str:
@@ -86,7 +97,7 @@ class OutageService:
         return words
 
     def _outages(self) -> Outages:
-        return Outages(self._known, self._context.settings.policy, self._context.peer)
+        return Outages(self._known, self._context.settings.policy, self._context.peer, self._is_awaited)
 
     async def _commit(self, steps: Slowly[list[Decision]], existing: Iterable[str] = ()) -> None:
         """`existing`: outages that may lack a title, because an older node began them or no sample was found."""

@@ -19,6 +19,7 @@ from node.ingest.delivery import Delivery, deliver, pack
 from node.notify.news import NewsWatcher
 from node.patterns.service import PatternService
 from node.tasks.issues import IssueService, OtherNodes
+from node.tasks.renames import FleetReadiness, RenameService
 from tests.integration.counted import Counted
 from tests.integration.simulated_github import SimulatedGitHub, filing_to
 from tests.integration.view import FixedClock, examine
@@ -41,6 +42,7 @@ class WholeFiler(Counted):
         super().__init__(clock or FixedClock())
         self.settings, self.github = filing_to(OLD), TwoRepositories(self.clock)
         self.told, self.reason = [], None
+        self.is_heard = self.is_upgraded = True
 
     async def start(self):
         await super().start()
@@ -52,10 +54,22 @@ class WholeFiler(Counted):
             context, self.known, self.state, OtherNodes(lambda _: self.reason), access, b"k" * 32
         )
         self.patterns = PatternService(self.known, self.state, self.store, self.clock)
-        self.issues.before_run(self.patterns.catch_up)
+        fleet = FleetReadiness(lambda: self.is_heard, lambda: self.is_upgraded)
+        self.renames = RenameService(self.known, self.state, self.clock, self.patterns, fleet)
+        self.issues.before_run(self.renames.wait_compared)
+        self.issues.postpone(self.renames.is_awaited)
         self.batcher = Batcher(self.store, self.counts, self.clock, Client(), "inn", self.patterns)
         self.services = Services(
-            context, self.known, self.state, self.issues, None, None, None, None, patterns=self.patterns
+            context,
+            self.known,
+            self.state,
+            self.issues,
+            None,
+            None,
+            None,
+            None,
+            patterns=self.patterns,
+            renames=self.renames,
         )
         self.commands = Commands(self.services, examine)
         self.news = NewsWatcher(
@@ -66,7 +80,10 @@ class WholeFiler(Counted):
     async def send(self, *records, **fields):
         """Returns the names under which they were counted."""
         delivery = Delivery(0)
-        records = [ErrorRecord(**{"count": 3, "release": "2.0", **each, **fields}) for each in records]
+        records = [
+            msgspec.convert({"count": 3, "release": "2.0", **each, **fields}, ErrorRecord)
+            for each in records
+        ]
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.batcher.run)
             seen = [await deliver(self.batcher, pack(each), delivery) for each in records]

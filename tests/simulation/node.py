@@ -35,6 +35,7 @@ from node.store.counts import CountStore
 from node.store.state import StateStore
 from node.store.store import FastLock
 from node.tasks.issues import IssueService, OtherNodes
+from node.tasks.renames import FleetReadiness, RenameService
 from tests.simulation.checks import KEY
 from tests.simulation.disk import Disk
 from tests.simulation.github import BOT, WRITES, VirtualGitHub
@@ -225,9 +226,12 @@ class SimNode:
         self.issues = IssueService(context, known, state, others, access, KEY)
         self.issues.on_outcomes(self._on_outcomes)
         patterns = PatternService(known, state, store, self)
-        self.issues.before_run(patterns.catch_up)
+        renames = RenameService(known, state, self, patterns, FleetReadiness())
+        self.issues.before_run(renames.wait_compared)
+        self.issues.postpone(renames.is_awaited)
         self.batcher = Batcher(store, counts, self, self.config.client, naming=patterns)
         nursery.start_soon(patterns.run)
+        nursery.start_soon(renames.run)
         if self.wires:
             nursery.start_soon(self.cluster.light.patterns.run, patterns.catch_up, patterns.find_ruled)
         nursery.start_soon(self.issues.run)

@@ -18,7 +18,7 @@ Occurrences that a rule excludes take no part, and neither do held errors.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import cache
 
 from msgspec.structs import replace
@@ -47,10 +47,19 @@ Covers = dict[str, Cover]  # by group
 
 
 class Outages:
-    """Each method returns decisions of the node `peer`. Commit them before the next call."""
+    """Each method returns decisions of the node `peer`. Commit them before the next call.
 
-    def __init__(self, known: Knowledge, policy: Policy, peer: str) -> None:
-        self._known, self._policy, self._peer = known, policy, peer
+    A group that `is_awaited` joins no outage yet, because it may continue an error that has an issue or a mute.
+    """
+
+    def __init__(
+        self,
+        known: Knowledge,
+        policy: Policy,
+        peer: str,
+        is_awaited: Callable[[str], bool] = lambda _: False,
+    ) -> None:
+        self._known, self._policy, self._peer, self._is_awaited = known, policy, peer, is_awaited
 
     def cover(self, causes: Iterable[str] | None = None) -> Slowly[list[Decision]]:
         """Begin outages, and let further errors join. None: look at all causes."""
@@ -124,6 +133,8 @@ class Outages:
         free: dict[str, list[int]] = {}
         for group in sorted({canonical(shared, each) for each in groups}):
             yield
+            if self._is_awaited(group):
+                continue
             cover = cover_of(shared, group)
             if (cover and not cover.until) or (
                 since := (yield from self._lacks_issue_since(group))

@@ -24,9 +24,10 @@ from aggregator.state.outages import PREFIX
 from aggregator.steps import Slowly
 from aggregator.text import join_with_and, rfc3339
 from node.api.errors.queries import ErrorQueries
+from node.api.errors.timeline import describe_link
 from node.api.refusals import BadRequestError
 from node.api.releases.doubts import doubt_overflow, doubt_spelling, list_doubts
-from node.api.releases.readiness import why_not_ready
+from node.api.releases.readiness import CATCHING_UP, why_not_ready
 from node.api.releases.returns import record_returns
 from node.api.releases.running import explain_strays, list_run_problems
 from node.api.releases.waiting import doubt_lost_nodes, list_errors_elsewhere, list_reachable_nodes
@@ -85,6 +86,8 @@ class ReleaseQueries(ErrorQueries):
             verdict = ReleaseVerdict(release=name, passed=None, reason=reason)
         else:
             verdict = await self._judge_release(name, wanted)
+            if self._services.renames and self._services.renames.waits_for_fleet():
+                verdict = ReleaseVerdict(release=name, passed=None, reason=CATCHING_UP)
         return replace(
             verdict,
             against=wanted.against,
@@ -137,13 +140,24 @@ class ReleaseQueries(ErrorQueries):
         await self._catch_up()
         if self._services.runs:
             await self._services.runs.catch_up()
+        await self._wait_for_links()
+        entries = await self._search.list_entries()
+        await self._wait_for_links()  # Further errors may have arrived during the first wait.
         if not why_not_ready(self._services):
             await self._issues.outages.cover_new_errors()
             await record_returns(self._services)
-        entries, policy = await self._search.list_entries(), self._errors.policy
         return ReleaseReview(
-            self._known, policy, entries, counted_name(environment), self._clock.now(), against
+            self._known,
+            self._errors.policy,
+            entries,
+            counted_name(environment),
+            self._clock.now(),
+            against,
         )
+
+    async def _wait_for_links(self) -> None:
+        if self._services.renames:
+            await self._services.renames.wait_compared()
 
     async def _find_changes(
         self, review: ReleaseReview, releases: Sequence[Release]
@@ -254,6 +268,7 @@ class ReleaseQueries(ErrorQueries):
             ]
         summary = self._summarize(review, release, changes, least)
         summary.doubts.extend(doubt_overflow(self._known.ledger, release.first, now))
+        links = yield from review.find_links(release)
         return ServiceRelease(
             summary=summary,
             previous=previous.name if previous else "",
@@ -262,6 +277,8 @@ class ReleaseQueries(ErrorQueries):
             rising=(yield from describe(_ignore_rare(changes.rising, least))),
             known=(yield from describe(known)),
             not_seen=(yield from describe(not_seen)),
+            links=[describe_link(each, self._known) for each in links[:ROWS]],
+            further_links=len(links[ROWS:]),
         )
 
     def _describe_group(

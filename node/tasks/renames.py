@@ -1,0 +1,257 @@
+"""Links new errors to the errors of earlier releases that they continue, and ends the links that are wrong.
+
+The pattern service reads the samples, and passes them on. A sample is stored after its counts, and may come
+from another machine. So a new error is *awaited* until its sample has been compared. Meanwhile it gets no issue, no
+notification and no outage, and the check of a release waits for it.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple
+
+import structlog
+import trio
+
+from aggregator.counts.release_names import counted_release
+from aggregator.issues.knowledge import Knowledge
+from aggregator.records.record import ErrorRecord
+from aggregator.renames.call_paths import CallPath, CallPathIndex, read_call_path
+from aggregator.renames.ending import end_wrong_link
+from aggregator.renames.error_releases import has_release, mark_releases, name_first_release
+from aggregator.renames.matching import link_errors
+from aggregator.signature.s1 import VERSION, Description
+from aggregator.state import Decision, kinds
+from aggregator.state.lookups import links_of
+from aggregator.steps import Slowly
+from node.clock import Clock, run_in_slices, wait_beat
+from node.patterns.service import PatternService
+from node.store import StoreError
+from node.store.sample_feed import Listed
+from node.store.state import Facts, StateStore
+
+PATIENCE = 10.0  # A new error waits this many seconds for its sample.
+OVERDUE = (
+    60.0  # It waits this much longer if the node is too busy to compare samples, or cannot read them.
+)
+LOOK = 1.0  # seconds between two looks while there is work
+POLL = 0.2  # seconds between two looks while somebody waits
+PRUNE = 3600.0  # seconds between two looks for errors that have expired
+
+log = structlog.get_logger("renames")
+
+
+class FleetReadiness(NamedTuple):
+    """Whether new links are safe. The defaults are for a node without a fleet."""
+
+    is_heard: Callable[[], bool] = lambda: True
+    knows_links: Callable[[], bool] = lambda: True  # All full nodes have this feature.
+
+
+class RenameService:
+    """Each of its tables has at most one entry for each error and service."""
+
+    def __init__(
+        self,
+        known: Knowledge,
+        state: StateStore,
+        clock: Clock,
+        patterns: PatternService,
+        fleet: FleetReadiness,
+    ) -> None:
+        self._known, self._state, self._clock = known, state, clock
+        self._patterns, self._fleet = patterns, fleet
+        self._index = CallPathIndex()
+        self._releases: dict[
+            str, set[str]
+        ] = {}  # It has at most two releases of each service in the index.
+        self._uncompared: dict[tuple[str, str], CallPath] = {}  # by signature and service
+        self._compared = set[str]()  # These signatures are not awaited again.
+        self._deadlines: dict[str, float] = {}  # elapsed seconds, by awaited signature
+        self._postponed: dict[int, set[str]] = {}  # For each key, these errors could not be linked yet.
+        self._linked = {
+            name for some in links_of(known.shared).values() for each in some for name in each[:2]
+        }
+        self._unchecked = {
+            name for name in self._linked if name in known.ledger
+        }  # Their links may be wrong.
+        self._marks: dict[str, int] = {}  # `mark_releases` at the last check, by signature
+        self._has_read = False
+        self._pruned = clock.elapsed()
+        self._wake, self._lock = trio.Event(), trio.Lock()
+        known.ledger.on_change(self._on_counted)
+        state.on_commit(self._on_commit)
+        patterns.on_sample(self._on_sample)
+
+    def is_awaited(self, group: str) -> bool:
+        """Whether this new error may turn out in a moment to continue another one."""
+        deadline = self._deadlines.get(group)
+        if deadline and self._clock.elapsed() < deadline + OVERDUE and self._has_other_release(group):
+            return True
+        if not self._postponed:
+            return False
+        return any(group in names for names in self._postponed.values()) and not self._fleet.is_heard()
+
+    def waits_for_fleet(self) -> bool:
+        """Whether this node has links to make as soon as it has heard its fleet."""
+        return bool(self._postponed) and not self._fleet.is_heard()
+
+    async def run(self) -> None:
+        """Until cancelled. Without releases, it sleeps."""
+        has_failed = False
+        while True:
+            if not (has_failed or self._deadlines or self._postponed or self._unchecked):
+                await self._wake.wait()
+            await wait_beat(LOOK)
+            self._wake = trio.Event()
+            try:
+                await self.catch_up()
+                has_failed = False
+            except StoreError as error:
+                if not has_failed:
+                    log.error("could not link renamed errors", reason=str(error))
+                has_failed = True
+
+    async def wait_compared(self) -> None:
+        """Wait for the samples of the errors that are new now, for at most `PATIENCE`. Raises `StoreError`."""
+        await self.catch_up()
+        awaited, end = list(self._deadlines), trio.current_time() + PATIENCE
+        while trio.current_time() < end and any(each in self._deadlines for each in awaited):
+            await trio.sleep(POLL)
+            await self.catch_up()
+
+    async def catch_up(self) -> None:
+        """Read the new samples, and make the decisions that are missing. Raises `StoreError`."""
+        async with self._lock:
+            await self._patterns.catch_up()
+            self._has_read = True
+            await self._end_wrong_links()
+            await self._link_new_errors()
+            await self._end_wrong_links()
+            now = self._clock.elapsed()
+            for signature, deadline in list(self._deadlines.items()):
+                if now >= deadline or not self._has_other_release(signature):
+                    self._finish(signature)
+            if now - self._pruned > PRUNE:
+                self._prune()
+
+    async def _link_new_errors(self) -> None:
+        ledger = self._known.ledger
+        # A sample may also arrive before its counts.
+        paths = [
+            each
+            for each in self._uncompared.values()
+            if has_release(ledger.summaries.get(each.signature))
+            and each.service in ledger.all_services([each.signature])
+        ]
+        if not paths and not self._postponed:
+            return
+        may_link = self._fleet.is_heard() and self._fleet.knows_links()
+        keys = [each.key for each in paths if len(self._releases[each.service]) > 1]
+        keys += self._postponed if may_link else ()
+        while found := await run_in_slices(self._find_links(dict.fromkeys(keys))):
+            if not may_link:
+                self._postponed |= {
+                    key: {newer for newer, _ in _list_links(some)} for key, some in found.items()
+                }
+                break
+            keys, decisions = list(found), [each for some in found.values() for each in some]
+            await self._state.merge([], decisions)
+            for newer, older in _list_links(decisions):
+                log.info("an error continues an earlier one", error=newer, continues=older)
+        if may_link:
+            self._postponed.clear()
+        for path in paths:
+            if self._uncompared.get((path.signature, path.service)) is path:
+                del self._uncompared[path.signature, path.service]
+            self._finish(path.signature)
+
+    def _find_links(self, keys: Iterable[int]) -> Slowly[dict[int, list[Decision]]]:
+        found: dict[int, list[Decision]] = {}
+        for key in keys:
+            yield
+            paths = self._index.find(key)
+            if paths[1:] and (decisions := (yield from link_errors(paths, self._known))):
+                found[key] = decisions
+        return found
+
+    async def _end_wrong_links(self) -> None:
+        while self._unchecked and (decisions := await run_in_slices(self._find_wrong_links())):
+            await self._state.merge([], decisions)
+            for errors in {each.subject for each in decisions if each.kind == kinds.MERGE.name}:
+                log.info("two errors are no longer linked", errors=errors)
+
+    def _find_wrong_links(self) -> Slowly[list[Decision]]:
+        """The errors of a wrong link stay unchecked, because its commit may fail, and a further link may be wrong."""
+        decisions: list[Decision] = []
+        for signature in list(self._unchecked):
+            yield
+            self._unchecked.remove(signature)
+            mark, checked = mark_releases(signature, self._known), self._marks.get(signature)
+            self._marks[signature] = mark
+            if mark != checked and (found := (yield from end_wrong_link(signature, self._known))):
+                self._check_again(signature)
+                decisions += found
+        return list(filter(self._known.shared.is_news, decisions))
+
+    def _check_again(self, signature: str) -> None:
+        self._marks.pop(signature, None)
+        self._unchecked.add(signature)
+        self._wake.set()
+
+    def _has_other_release(self, signature: str) -> bool:
+        """Whether the index may have an error of the same service from another release."""
+        ledger = self._known.ledger
+        summary = ledger.summaries.get(signature)
+        if not self._has_read or summary is None:
+            return summary is not None
+        own = {name_first_release(summary)}
+        return any(self._releases.get(each, own) - own for each in ledger.all_services([signature]))
+
+    def _finish(self, signature: str) -> None:
+        self._compared.add(signature)
+        self._deadlines.pop(signature, None)
+
+    def _prune(self) -> None:
+        summaries, self._pruned = self._known.ledger.summaries, self._clock.elapsed()
+        self._index.keep(summaries)
+        self._compared.intersection_update(summaries)
+        self._uncompared = {
+            name: path for name, path in self._uncompared.items() if name[0] in summaries
+        }
+
+    def _on_sample(self, sample: Listed, record: ErrorRecord, described: Description | None) -> None:
+        if not record.release and not has_release(self._known.ledger.summaries.get(sample.signature)):
+            return
+        path = described and read_call_path(record, described, sample.signature, sample.service)
+        if path is None:
+            self._finish(sample.signature)
+            return
+        if len(releases := self._releases.setdefault(sample.service, set())) < 2:
+            releases.add(counted_release(record.release))
+        if self._index.add(path, record.seconds(0.0)):
+            self._uncompared[sample.signature, sample.service] = path
+            self._wake.set()
+
+    def _on_counted(self, signature: str) -> None:
+        if signature in self._linked:
+            self._unchecked.add(signature)
+            self._wake.set()
+            return
+        if signature in self._compared or signature in self._deadlines:
+            return
+        if signature.startswith(VERSION) and has_release(self._known.ledger.summaries.get(signature)):
+            self._deadlines[signature] = self._clock.elapsed() + PATIENCE
+            self._wake.set()
+
+    def _on_commit(self, _facts: Facts, decisions: Sequence[Decision]) -> None:
+        for decision in decisions:
+            if decision.kind == kinds.CONTINUES.name:
+                self._linked.update(decision.names)
+            elif decision.kind != kinds.MERGE.name:
+                continue
+            for name in self._linked.intersection(decision.names):
+                self._check_again(name)
+
+
+def _list_links(decisions: Iterable[Decision]) -> list[list[str]]:
+    """The newer and the older name of each link that these decisions make."""
+    return [each.names for each in decisions if each.kind == kinds.CONTINUES.name]

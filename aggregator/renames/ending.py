@@ -26,10 +26,9 @@ def end_wrong_link(group: str, known: Knowledge) -> Slowly[list[Decision]]:
     releases: dict[str, set[ReleaseKey]] = {}
     for link in list_links(shared, group):
         yield
+        # Two nodes with different samples may have chosen different older names.
         for other in links_of(shared)[link.newer]:
-            if other != link and is_in_force(
-                shared, other
-            ):  # Two nodes have chosen different older names.
+            if other != link and is_in_force(shared, other):
                 return [_withdraw_merge(other)]
         original = list_names(shared, link.older)[-1]
         if original not in releases:

@@ -83,12 +83,10 @@ class _Matcher:
             return None
         alike = [each for each in aligned if self._follows(error, each)]
         best = [each for each in alike if each.path.functions == error.path.functions] or alike
-        is_unique = len({self._find_original(each.name) for each in best}) == 1
-        return (
-            best[-1]
-            if is_unique and not self._shared.find(kinds.MERGE, best[-1].name, error.name)
-            else None
-        )
+        if len({self._find_original(each.name) for each in best}) != 1:
+            return None
+        was_split = self._shared.find(kinds.MERGE, best[-1].name, error.name) is not None
+        return None if was_split else best[-1]
 
     def _is_free(self, name: str) -> bool:
         """An error is linked at most once, and only while it has no issue and no decision of its own."""

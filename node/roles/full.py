@@ -164,7 +164,7 @@ async def build(
         salts=[issue_key, fleet.id] if fleet else [issue_key],
         troubles=TroubleWatch(context, state, cluster, github, notifier),
         runs=RunService(context, state, ingest.run_files.list_programs),
-        renames=RenameService(known, state, clock, patterns, describe_readiness(cluster, joiner)),
+        renames=RenameService(known, state, clock, patterns, _describe_readiness(cluster, joiner)),
     )
     notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(
@@ -188,7 +188,7 @@ def describe_others(cluster: "Cluster | None", joiner: Joiner, window: int) -> O
     return OtherNodes(election.why_not, cluster.samples.read, TICK_DELAY, election.may_mark_due, window)
 
 
-def describe_readiness(cluster: "Cluster | None", joiner: Joiner) -> FleetReadiness:
+def _describe_readiness(cluster: "Cluster | None", joiner: Joiner) -> FleetReadiness:
     if cluster is None:
         return FleetReadiness(is_heard=lambda: not joiner.why_not_file(""))
     return FleetReadiness(

@@ -20,7 +20,6 @@ from aggregator.renames.error_releases import has_release, mark_releases, name_f
 from aggregator.renames.matching import link_errors
 from aggregator.signature.s1 import VERSION, Description
 from aggregator.state import Decision, kinds
-from aggregator.state.lookups import links_of
 from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices, wait_beat
 from node.patterns.service import PatternService
@@ -29,9 +28,7 @@ from node.store.sample_feed import Listed
 from node.store.state import Facts, StateStore
 
 PATIENCE = 10.0  # A new error waits this many seconds for its sample.
-OVERDUE = (
-    60.0  # It waits this much longer if the node is too busy to compare samples, or cannot read them.
-)
+OVERDUE = 60.0  # It waits this much longer if the node is too busy, or cannot read its samples.
 LOOK = 1.0  # seconds between two looks while there is work
 POLL = 0.2  # seconds between two looks while somebody waits
 PRUNE = 3600.0  # seconds between two looks for errors that have expired
@@ -60,19 +57,15 @@ class RenameService:
         self._known, self._state, self._clock = known, state, clock
         self._patterns, self._fleet = patterns, fleet
         self._index = CallPathIndex()
-        self._releases: dict[
-            str, set[str]
-        ] = {}  # It has at most two releases of each service in the index.
+        # Only a service with two releases can have links, so this keeps at most two for each service.
+        self._releases: dict[str, set[str]] = {}
         self._uncompared: dict[tuple[str, str], CallPath] = {}  # by signature and service
         self._compared = set[str]()  # These signatures are not awaited again.
         self._deadlines: dict[str, float] = {}  # elapsed seconds, by awaited signature
         self._postponed: dict[int, set[str]] = {}  # For each key, these errors could not be linked yet.
-        self._linked = {
-            name for some in links_of(known.shared).values() for each in some for name in each[:2]
-        }
-        self._unchecked = {
-            name for name in self._linked if name in known.ledger
-        }  # Their links may be wrong.
+        self._linked = {name for names in known.shared.subjects(kinds.CONTINUES) for name in names}
+        # These errors have occurred since their links were last checked.
+        self._unchecked = {name for name in self._linked if name in known.ledger}
         self._marks: dict[str, int] = {}  # `mark_releases` at the last check, by signature
         self._has_read = False
         self._pruned = clock.elapsed()
@@ -121,12 +114,12 @@ class RenameService:
     async def catch_up(self) -> None:
         """Read the new samples, and make the decisions that are missing. Raises `StoreError`."""
         async with self._lock:
+            now = self._clock.elapsed()  # A wait ends only after a read that began after its deadline.
             await self._patterns.catch_up()
             self._has_read = True
             await self._end_wrong_links()
             await self._link_new_errors()
             await self._end_wrong_links()
-            now = self._clock.elapsed()
             for signature, deadline in list(self._deadlines.items()):
                 if now >= deadline or not self._has_other_release(signature):
                     self._finish(signature)

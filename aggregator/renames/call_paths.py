@@ -19,12 +19,10 @@ from aggregator.signature.s1 import Description
 PATHS = 20_000  # The index forgets the path that it was given longest ago.
 DEEPEST = 64  # An error with more of the program's own calls is never linked.
 
-_PLACES = ("frame", "raised in")  # These lines of a signature name modules and functions.
-_TYPES = (
-    "type",
-    "context",
-    "called",
-)  # These lines may name a package, which changes if a class is moved.
+# These lines of a signature name modules and functions.
+_PLACES = ("frame", "raised in")
+# These lines may name a package, which changes if a class is moved.
+_TYPES = ("type", "context", "called")
 
 
 class CallPath(msgspec.Struct, frozen=True, gc=False):

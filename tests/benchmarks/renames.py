@@ -3,12 +3,17 @@
 A real node gets 10,000 errors from eight services and five releases each. They have stacks of 4 to 12 calls, and on
 average four errors share a failing line and a message. Each round starts both versions on a copy of that database. Then
 a release moves the files of 300 errors, and is checked. Each figure is the CPU time of the node until it is at rest.
+
+The two versions run at the same time on one core, because a virtual machine's speed changes from second to second.
 """
 
 import argparse
+import os
 import random
 import shutil
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import product
 from pathlib import Path
 from statistics import median
@@ -82,10 +87,13 @@ def main():
                 send(node, [make_error(each, "shop", f"1.{release}") for each in numbers])
                 node.stop()
         print(f"{len(node.counts()):,} errors", flush=True)
-        rounds = [
-            {name: measure(Path(directory), each) for name, each in sources.items()}
-            for _ in range(given.rounds)
-        ]
+        os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
+        run = partial(measure, Path(directory))
+        with ThreadPoolExecutor(len(sources)) as pool:
+            rounds = [
+                dict(zip(sources, pool.map(run, sources.values()), strict=True))
+                for _ in range(given.rounds)
+            ]
     for place, name in enumerate(
         ("CPU of the start", "CPU until stored and linked", "CPU of the check", "new errors")
     ):

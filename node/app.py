@@ -75,6 +75,7 @@ async def run_services(
     """Run until `stop` is set, or until the node has joined a fleet. Returns whether to start again."""
     loaded, environment = settings.local, settings.environment
     paths = use_passed_sockets(places(loaded.config, environment), passed)
+    gc.set_threshold(YOUNG_OBJECTS)  # This also saves several full collections during the start.
     async with contextlib.AsyncExitStack() as stack:
         with manager.starting():
             refuse_unfinished_restore(paths.directory)  # the store would create a new database
@@ -91,7 +92,6 @@ async def run_services(
 
         # else each full collection looks at all modules again, for a tenth of a second
         gc.freeze()
-        gc.set_threshold(YOUNG_OBJECTS)
         log.info("node started", peer=node.peer, directory=str(paths.directory), config=str(loaded.path))
         manager.ready()
         task_status.started()

@@ -79,13 +79,11 @@ class RenameService:
         deadline = self._deadlines.get(group)
         if deadline and self._clock.elapsed() < deadline + OVERDUE and self._has_other_release(group):
             return True
-        if not self._postponed:
-            return False
-        return any(group in names for names in self._postponed.values()) and not self._fleet.is_heard()
+        return any(group in names for names in self._postponed.values()) and self.waits_for_fleet()
 
     def waits_for_fleet(self) -> bool:
-        """Whether this node has links to make as soon as it has heard its fleet."""
-        return bool(self._postponed) and not self._fleet.is_heard()
+        """Whether this node has links to make once it has heard its fleet. Nobody waits for an older node's upgrade."""
+        return bool(self._postponed) and (not self._fleet.is_heard() or self._fleet.knows_links())
 
     async def run(self) -> None:
         """Until cancelled. Without releases, it sleeps."""

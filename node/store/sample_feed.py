@@ -21,6 +21,11 @@ def find_last_row(db: Connection) -> int:
     return db.execute("SELECT max(rowid) FROM samples").fetchone()[0] or 0
 
 
+def find_id(db: Connection, row: int) -> str | None:
+    found = db.execute("SELECT id FROM samples WHERE rowid = ?", (row,)).fetchone()
+    return found[0] if found else None
+
+
 def list_samples(db: Connection, after: int, last: int) -> list[Listed]:
     query = """SELECT rowid, id, peer, signature, service, is_copy FROM samples
         WHERE rowid > ? AND rowid <= ? ORDER BY rowid LIMIT ?"""

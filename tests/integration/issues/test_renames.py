@@ -263,6 +263,7 @@ async def test_node_that_has_not_heard_its_fleet_neither_links_nor_files_nor_jud
     await node.file()
     assert (node.continued(new), node.open(), (await node.check("1.1")).passed) == (None, [1], None)
     node.is_heard = True
+    assert node.renames.is_awaited(new)
     await node.file()
     assert (node.continued(new), node.open(), (await node.check("1.1")).passed) == (old, [1], True)
 
@@ -316,6 +317,15 @@ async def test_sample_that_precedes_its_counts_or_follows_the_newer_one_is_compa
     assert list(node.known.shared.decisions(kinds.CONTINUES.name)) == list(
         other.known.shared.decisions(kinds.CONTINUES.name)
     )
+
+
+@pytest.mark.parametrize("erased", [1, 3])
+async def test_sample_in_the_row_of_an_erased_one_is_compared(node, erased):
+    old = await node.deploy("1.0", bug())
+    others = [await node.deploy("1.0", bug(caller=f"step_{each}", line="x / y")) for each in "abc"]
+    for name in others[-erased:]:
+        await node.take_samples(name)
+    assert node.continued(await node.deploy("1.1", bug("pricing"))) == old
 
 
 async def test_sample_that_no_longer_gets_its_name_is_left_out(node):

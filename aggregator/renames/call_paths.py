@@ -30,6 +30,9 @@ class CallPath(msgspec.Struct, frozen=True, gc=False):
 
     signature: str
     service: str
+    release: (
+        int  # An error that occurs in a further release may settle a choice, so it is compared again.
+    )
     key: int  # Only paths with one key are compared. It covers everything that must be equal.
     functions: tuple[int, ...]
     sources: tuple[int, ...]  # A call without its source line has 0, which is the hash of an empty text.
@@ -53,7 +56,8 @@ def read_call_path(
         if label not in _PLACES
     ]
     key = hash((service, sources[-1], *_name_entry(record, frames), *lines))
-    return CallPath(signature, service, key, tuple([hash(each.function) for each in places]), sources)
+    functions = tuple([hash(each.function) for each in places])
+    return CallPath(signature, service, hash(record.release), key, functions, sources)
 
 
 def _select_frames(frames: Sequence[Frame], places: Sequence[Place]) -> Sequence[Frame]:

@@ -64,9 +64,7 @@ class _Matcher:
                 matches.setdefault(self._find_original(older.name), []).append(_Match(error, older))
         decisions: list[Decision] = []
         for original, some in matches.items():
-            linked = [
-                each for each in joined(self._shared, original) if self._find_original(each) == original
-            ]
+            linked = self._list_linked(original)
             for match in some:
                 yield
                 decisions += self._settle(match, sorted({*linked, *(each.newer.name for each in some)}))
@@ -83,7 +81,12 @@ class _Matcher:
             return None
         alike = [each for each in aligned if self._follows(error, each)]
         best = [each for each in alike if each.path.functions == error.path.functions] or alike
-        if len({self._find_original(each.name) for each in best}) != 1:
+        originals = {self._find_original(each.name) for each in best}
+        if len(originals) > 1:
+            # An error that has another name in this release is no candidate. `_settle` judges a single one.
+            originals = {each for each in originals if not self._is_taken(each, error)}
+            best = [each for each in best if self._find_original(each.name) in originals]
+        if len(originals) != 1:
             return None
         was_split = self._shared.find(kinds.MERGE, best[-1].name, error.name) is not None
         return None if was_split else best[-1]
@@ -108,6 +111,13 @@ class _Matcher:
         return not any(
             self._shares_release(error.name, each) for each in list_names(self._shared, older.name)
         )
+
+    def _is_taken(self, original: str, error: _Error) -> bool:
+        return any(self._shares_release(error.name, each) for each in self._list_linked(original))
+
+    def _list_linked(self, original: str) -> list[str]:
+        """This name and all names that continue it."""
+        return [each for each in joined(self._shared, original) if self._find_original(each) == original]
 
     def _settle(self, match: _Match, names: Iterable[str]) -> list[Decision]:
         """`names` continue the same original name, or could. Of those in one release, at most one may do so."""

@@ -210,6 +210,26 @@ async def test_equal_function_names_win_in_any_order(node, order):
     }
 
 
+@pytest.mark.parametrize(
+    "deploys",
+    [
+        ["1.1 app one three"],
+        ["1.1 app three", "1.1 app one"],
+        ["1.1 pricing one three"],
+        ["1.1 pricing one two", "1.2 pricing one three"],
+    ],
+)
+async def test_one_of_two_similar_callers_is_renamed(node, deploys):
+    one, two = await node.deploy("1.0", bug(caller="one"), bug(caller="two"))
+    names = {}
+    for release, module, *callers in map(str.split, deploys):
+        node.clock.time += 60
+        sent = await node.send(*(bug(module, each) for each in callers), release=release)
+        names.update(zip(callers, sent, strict=True))
+        await node.renames.catch_up()
+    assert [canonical(node.known.shared, names[each]) for each in ("one", "three")] == [one, two]
+
+
 async def test_new_caller_in_a_later_release_leaves_the_link_alone(node):
     old = await node.deploy("1.0", bug())
     renamed = await node.deploy("1.1", bug(caller="process"))

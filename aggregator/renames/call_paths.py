@@ -45,19 +45,36 @@ def read_call_path(
     places, frames = described.path, described.frames
     if not places or places[-1].rank != APP or len(places) > DEEPEST:
         return None
-    if described.missing or any(map(str.strip, record.fingerprint)):
+    is_logged = _is_log_line(record, frames)
+    if described.missing or (any(map(str.strip, record.fingerprint)) and not is_logged):
         return None
     if places[-1].function.endswith("?") or minified.find_bundles(frames):
         return None
     sources = tuple([hash(each.source.strip()) for each in _select_frames(frames, places)])
-    lines = [
+    if is_logged:
+        template, _place, *status = record.fingerprint
+        failure = (template, *status)
+    else:
+        failure = (sources[-1], *_list_lines(described))
+    key = hash((service, *_name_entry(record, frames), *failure))
+    functions = tuple([hash(each.function) for each in places])
+    return CallPath(signature, service, hash(record.release), key, functions, sources)
+
+
+def _is_log_line(record: ErrorRecord, frames: Sequence[Frame]) -> bool:
+    """The library gives a logged line one frame, and a fingerprint of its format string and its place."""
+    if record.type != "Error" or len(frames) != 1 or len(record.fingerprint) not in (2, 3):
+        return False
+    return record.fingerprint[1].endswith(f".{frames[0].function}")
+
+
+def _list_lines(described: Description) -> list[tuple[str, str]]:
+    """The lines of the signature that a refactoring leaves as they are."""
+    return [
         (label, bare_name(text) if label in _TYPES else text)
         for label, text in described.lines
         if label not in _PLACES
     ]
-    key = hash((service, sources[-1], *_name_entry(record, frames), *lines))
-    functions = tuple([hash(each.function) for each in places])
-    return CallPath(signature, service, hash(record.release), key, functions, sources)
 
 
 def _select_frames(frames: Sequence[Frame], places: Sequence[Place]) -> Sequence[Frame]:

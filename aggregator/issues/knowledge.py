@@ -17,7 +17,7 @@ from aggregator.signature.cause import is_extension_cause
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.cover import Cover
-from aggregator.state.lookups import pattern_of
+from aggregator.state.lookups import find_newest_name, pattern_of
 from aggregator.state.outages import cover_of, is_outage, members_of, outage_of, outage_title
 from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
@@ -98,7 +98,21 @@ def known_total(
         forgotten = known.shared.read(kinds.FORGET, group) or 0
         month = yield from total_after(forgotten, signatures, known.ledger, known.history, services)
         total = month or total
+    if total and len(signatures) > 1 and (newest := find_newest_name(known.shared, group)) != group:
+        total = _with_newest_code(total, (yield from known.ledger.total([newest], services)))
     return _with_title(total, group, known.shared)
+
+
+def _with_newest_code(total: Total, newest: Total | None) -> Total:
+    """A renamed error shows its code as it is now. As everywhere, the title and samples are the lowest user's."""
+    if newest is None or min(newest.users, default=0) > min(total.users, default=0):
+        return total
+    return msgspec.structs.replace(
+        total,
+        title=newest.title,
+        samples=tuple(dict.fromkeys((*newest.samples, *total.samples))),
+        preferred=total.preferred and (newest.preferred or newest.samples),
+    )
 
 
 def _with_title(total: Total | None, group: str, shared: SharedState) -> Total | None:

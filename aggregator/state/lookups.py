@@ -95,6 +95,12 @@ def list_links(shared: SharedState, group: str) -> list[Link]:
     return sorted(links, key=lambda each: (each.began.at, each.newer))
 
 
+def find_newest_name(shared: SharedState, group: str) -> str:
+    """The latest name that continues this group, or the group itself."""
+    names = (each.newer for each in reversed(list_links(shared, group)))
+    return next((each for each in names if group in list_names(shared, each)), group)
+
+
 def rules_of(state: SharedState) -> Rules:
     return state.derived(kinds.RULE.name, index_rules)
 

@@ -2,7 +2,7 @@
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 from itertools import groupby, islice
 
@@ -23,20 +23,21 @@ from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.records.sample import redact_again
 from aggregator.state import joined, kinds
 from aggregator.state.erasures import milliseconds
+from aggregator.state.links import Link
 from aggregator.state.lookups import list_links, list_names, pattern_of, patterns_of
 from aggregator.state.outages import is_outage, outage_title
-from aggregator.steps import Slowly
+from aggregator.steps import Slowly, finish
 from aggregator.text import rfc3339
 from aggregator.upgrade.names import serve_old_names
 from node.api.errors.census import count_listed
 from node.api.errors.code import describe_code
 from node.api.errors.index import OwnErrors
 from node.api.errors.lifetime import describe_lifetime
+from node.api.errors.links import compare_links
 from node.api.errors.rows import Listing, RowBuilder
 from node.api.errors.search import BadFilterError, Matches, Search, Selection, cut_page, sum_up
 from node.api.errors.timeline import (
     decisions_of,
-    describe_link,
     events_of,
     find_newest_release,
     name_hosts,
@@ -63,6 +64,7 @@ from node.store.store import count_actions, newest_samples
 TOP = 10  # errors that the statistics list
 NEARBY = OccurrenceFilter(limit=10, nearby=True)
 RECORDS = 5  # samples in one answer
+COMPARED = 3  # An answer also has the samples of this many links.
 
 
 class ErrorList:
@@ -136,8 +138,11 @@ class ErrorList:
         pattern = row.pattern and pattern_of(self._state, row.group)
         if pattern:
             row = replace(row, signature=row.pattern, title=pattern.title)
-        elif list_links(self._state, row.group):
+        elif links := list_links(self._state, row.group):
             row = replace(row, signature=list_names(self._state, row.signature)[-1])
+            if len(joined(self._state, row.group)) == len(links) + 1:  # Nobody has merged it.
+                whole = finish(known_total(row.group, self._known))
+                row = replace(row, title=whole.title if whole else row.title, members=1)
         else:
             return row
         signatures = signatures_of(row.group, self._known)
@@ -174,9 +179,13 @@ class ErrorList:
         signatures, repository = signatures_of(group, self._known), verdicts[0].repository
         related = await run_in_slices(related_to(group, repository, self._known))
         first = self._known.ledger.all_signatures_of(named) if pattern_of(self._state, group) else ()
+        links = list_links(self._state, group)
+        first = first or [each.newer for each in reversed(links)]
         sampled = dict.fromkeys([*first, *signatures])  # a member of a pattern shows its own sample
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
+        linked = await self._read_linked_samples(links)
+        records += [] if opened else [each for each in linked.values() if each not in records]
         # redaction keeps the first items of a list, but the last log lines matter most
         records = [each.keep_last_lines(limits.CONTEXT_ITEMS) for each in records]
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
@@ -215,7 +224,7 @@ class ErrorList:
             lifetime=first_seen
             and describe_lifetime(group, first_seen, parts, self._index, self._clock.now()),
             held=held,
-            links=[describe_link(each, self._known) for each in list_links(self._state, group)],
+            links=await run_in_slices(compare_links(links, linked, self._known)),
         )
 
     async def _list_held(self, _group: str, /) -> dict[str, str]:
@@ -266,6 +275,13 @@ class ErrorList:
             if len(records) >= RECORDS:
                 return records[:RECORDS]
         return records
+
+    async def _read_linked_samples(self, links: Sequence[Link]) -> dict[str, ErrorRecord]:
+        """The newest sample of each name of the latest links, so that people can compare their stack traces."""
+        names = dict.fromkeys(
+            name for each in links[::-1][:COMPARED] for name in (each.newer, each.older)
+        )
+        return {name: found[0] for name in names if (found := await self._read_samples([name]))}
 
     async def _fetch_samples(self, _group: str, /) -> list[ErrorRecord]:
         """Samples from other nodes."""

@@ -14,12 +14,11 @@ from aggregator.counts.trend import HOUR, UNNAMED, Bins, Part, most_frequent
 from aggregator.issues.first_seen import FirstSeen
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import Decision, SharedState, canonical, kinds, machine_name
-from aggregator.state.links import Link
 from aggregator.state.lookups import find_link, machine_names
 from aggregator.state.patterns import is_automatic, is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
-from node.api.schemas.errors import DecisionRow, Event, LinkRow, Series, Shares
+from node.api.schemas.errors import DecisionRow, Event, Series, Shares
 from node.api.triage.deeds import deed_text, deeds_of, with_author
 
 MACHINES = 1_000  # that a brief answer names
@@ -165,12 +164,6 @@ def events_of(
     events += [(deed.at / 1000, deed_text(deed)) for deed in deeds_of(shared, groups)]
     events.append((max(each.last for each in counts), "Last seen"))
     return [Event(rfc3339(at), text) for at, text in sorted(events, key=lambda each: each[0])]
-
-
-def describe_link(link: Link, known: Knowledge) -> LinkRow:
-    summary = known.ledger.summaries.get(link.newer)
-    title = summary.titles[0] if summary and summary.titles else ""
-    return LinkRow(name=link.newer, continues=link.older, since_release=link.began.release, title=title)
 
 
 def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:

@@ -23,8 +23,8 @@ from aggregator.releases.groups import Changes, ErrorInRelease, ReleaseReview, m
 from aggregator.state.outages import PREFIX
 from aggregator.steps import Slowly
 from aggregator.text import join_with_and, rfc3339
+from node.api.errors.links import describe_link
 from node.api.errors.queries import ErrorQueries
-from node.api.errors.timeline import describe_link
 from node.api.refusals import BadRequestError
 from node.api.releases.doubts import doubt_overflow, doubt_spelling, list_doubts
 from node.api.releases.readiness import CATCHING_UP, why_not_ready

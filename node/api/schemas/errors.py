@@ -226,6 +226,9 @@ class LinkRow(msgspec.Struct, frozen=True, kw_only=True):
     continues: str
     since_release: str
     title: str = ""  # It is empty once the counts of `name` have expired.
+    # The stack traces of the two names differ in these calls. Only `Detail` has them, and only if it has both samples.
+    removed_calls: list[str] = []
+    added_calls: list[str] = []
 
 
 class Detail(OldRow, msgspec.Struct, frozen=True):

@@ -46,7 +46,7 @@ def heading_row(
 
 
 def fold_renamed(rows: Sequence[ErrorRow], links: Sequence[LinkRow]) -> list[ErrorRow]:
-    """One row for all names of an error, under its original name."""
+    """One row for all names of an error, with its original name and the title of its newest name that still occurs."""
     originals: dict[str, str] = {}
     for link in links:
         originals[link.name] = originals.get(link.continues, link.continues)
@@ -61,6 +61,11 @@ def fold_renamed(rows: Sequence[ErrorRow], links: Sequence[LinkRow]) -> list[Err
 def _add_up(rows: list[ErrorRow], name: str) -> ErrorRow:
     count, total = sum(each.count for each in rows), sum(each.total for each in rows)
     environments = sum((Counter(each.environments) for each in rows), Counter[str]())
+    newest = max(rows, key=lambda each: (each.count > 0, each.first_seen))
     return replace(
-        heading_row(rows), signature=name, count=count, total=total, environments=dict(environments)
+        heading_row(rows, title=newest.title),
+        signature=name,
+        count=count,
+        total=total,
+        environments=dict(environments),
     )

@@ -6,11 +6,21 @@ from aggregator.counts.release_names import shorten_release
 from node.api.schemas.errors import Detail, LinkRow
 from node.api.words.answers import NAME
 
+CALLS = 3  # A line names this many calls.
 EXPLANATION = "the same failure as in an earlier release, in refactored code"
 
 
 def describe_link(link: LinkRow) -> str:
     return f"{link.name[:NAME]} continues {link.continues[:NAME]} since release {shorten_release(link.since_release)}"
+
+
+def list_changes(link: LinkRow) -> list[str]:
+    """The calls in which the two stack traces differ. The innermost ones say most."""
+    return [
+        f"{label}: {', '.join(['…'] * (len(calls) > CALLS) + calls[-CALLS:])}"
+        for label, calls in (("Removed calls", link.removed_calls), ("Added calls", link.added_calls))
+        if calls
+    ]
 
 
 def write_split_command(link: LinkRow) -> str:
@@ -22,7 +32,11 @@ def list_link_facts(links: Sequence[LinkRow], label: str = "Renamed") -> list[tu
     lines = [
         text
         for each in links
-        for text in (describe_link(each), f"To undo this: {write_split_command(each)}")
+        for text in (
+            describe_link(each),
+            *list_changes(each),
+            f"To undo this: {write_split_command(each)}",
+        )
     ]
     return [("" if number else label, text) for number, text in enumerate(lines)]
 

@@ -10,13 +10,13 @@ from aggregator.records.public import is_from_sdk, select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import list_context, trace
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
-from node.api.schemas.errors import Detail
+from node.api.schemas.errors import Detail, LinkRow
 from node.api.words.answers import change_text, literal, reason_text, share_texts
 from node.api.words.code import code_facts
 from node.api.words.heading import fold_renamed
 from node.api.words.heading import heading_row as heading_row
 from node.api.words.lifetime import QUIET, list_months, list_quiet_facts
-from node.api.words.links import describe_link, write_split_command
+from node.api.words.links import describe_link, list_changes, write_split_command
 from node.api.words.occurrences import common_texts
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
@@ -56,13 +56,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         ("Error", exact_span(detail.group if detail.title else row.signature)),
         *pattern,
         ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
-        *(
-            (
-                "Renamed",
-                f"{exact_span(describe_link(each))}. To undo this: `{write_split_command(each)}`",
-            )
-            for each in detail.links
-        ),
+        *(("Renamed", _describe_link(each)) for each in detail.links),
         ("Severity", row.severity),
         (
             "Seen",
@@ -105,6 +99,11 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         parts += [f"### {name}\n\n{exact_block(text)}" for name, text in blocks.items() if text]
         parts += filter(None, [advise(record)])
     return "\n\n".join(parts)
+
+
+def _describe_link(link: LinkRow) -> str:
+    text = ". ".join([describe_link(link), *list_changes(link)])
+    return f"{exact_span(text)}. To undo this: `{write_split_command(link)}`"
 
 
 def _list_facts(facts: list[tuple[str, str]]) -> str:

@@ -110,7 +110,7 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     else:
         parts = [error_text(row) for row in fold_renamed(detail.errors, detail.links)]
     if detail.links:
-        parts.append(fields(list_link_facts(detail.links)))
+        parts.append(fields(wrap_fields(list_link_facts(detail.links))))
     if detail.held:
         parts.append(
             table(("HELD", "TITLE"), [(name[:NAME], title) for name, title in detail.held.items()], "")

@@ -110,14 +110,17 @@ def read_lines() -> Iterator[tuple[bytes, int]]:
 
 
 def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
-    return explain_detail(cli.node.show(name, brief=True)) if name else explain_input(cli)
+    return explain_detail(cli.node.show(name, brief=True), name) if name else explain_input(cli)
 
 
-def explain_detail(detail: Detail) -> Answer:
+def explain_detail(detail: Detail, name: str = "") -> Answer:
+    """Of several linked names, it explains the one that was typed as `name`."""
     signature = detail.errors[0].signature if detail.errors else detail.group
     explained = Explained(signature=signature, group=detail.group)
     if detail.records:
-        explained = explain_record(msgspec.convert(detail.records[0], ErrorRecord)).value
+        records = detail.records if detail.links else detail.records[:1]
+        options = [explain_record(msgspec.convert(each, ErrorRecord)).value for each in records]
+        explained = next((each for each in options if each.signature.startswith(name)), options[0])
     if detail.pattern:  # the sample's own name may have no counts
         is_stored = any(row.signature == explained.signature for row in detail.errors)
         signature = explained.signature if is_stored else detail.pattern.name
@@ -216,7 +219,7 @@ def explained_text(explained: Explained) -> str:
         ]
         parts.append(fields([*facts, *issues]))
     if explained.links:
-        parts.append(fields(list_link_facts(explained.links, "renamed")))
+        parts.append(fields(wrap_fields(list_link_facts(explained.links, "renamed"))))
     if explained.rules:
         parts.append(fields(wrap_fields(rule_facts(explained.rules, "rule"))))
     return "\n\n".join([*filter(None, parts), ""])

@@ -262,8 +262,8 @@ def _format_links(found: ServiceRelease) -> str:
         return ""
     lines = [f"{paint('Renamed', BOLD)}: {EXPLANATION}"]
     for link in found.links[:SHOWN]:
-        lines.append(_fill(f"{describe_link(link)}: {link.title}"))
-        lines.append(f"  To undo this: {write_split_command(link)}")
+        lines += [_fill(link.title)] if link.title else []
+        lines += [f"  {safe(describe_link(link))}", f"  To undo this: {write_split_command(link)}"]
     if more := len(found.links[SHOWN:]) + found.further_links:
         lines.append(f"and {more:,} more")
     return "\n".join(lines)

@@ -86,14 +86,19 @@ async def test_renamed_error_keeps_its_name_issue_and_decisions(node, state, bef
     ]
 
 
-async def test_both_names_share_one_threshold_and_one_row(node):
-    old = await node.deploy("1.0", bug(), count=1)
-    await node.deploy("1.1", bug("pricing"), count=2)
+@pytest.mark.parametrize(("before", "after"), [("app", "pricing"), ("pricing", "app")])
+async def test_both_names_share_one_threshold_and_one_row_that_shows_the_new_code(node, before, after):
+    old = await node.deploy("1.0", bug(before), count=2)
+    await node.deploy("1.1", bug(after), count=1)
     await node.file()
     assert node.open() == [1]
     assert [key.group for key, _ in node.known.shared.facts()] == [old]
     (row,) = (await Queries(node.services).search(ErrorFilter())).rows
-    assert (row.signature, row.count) == (old, 3)
+    title = f"ZeroDivisionError: division by zero in {after}.share"
+    assert (row.signature, row.count, row.members, row.title) == (old, 3, 1, title)
+    assert title in detail_text(await Queries(node.services).show(old))
+    issue = node.github.virtual.issues[1].issue
+    assert (issue.title, "/pricing.py" in issue.body) == (title, after == "pricing")
 
 
 @pytest.mark.parametrize("ending", ["both in one release", "split"])
@@ -409,8 +414,11 @@ async def test_show_and_explain_name_the_link_and_the_command_that_undoes_it(nod
     ):
         assert f"{new[:11]} continues {old[:11]} since release 1.1" in text
         assert f"aggregator split {new[:11]} {old[:11]}" in text
+        assert "Removed calls: app.handle, app.share" in text
+        assert "Added calls: pricing.handle, pricing.share" in text
         assert old in text
         assert "12 " in text
         assert "Merged with" not in text
+    assert [explain_detail(detail, each[:11]).value.signature for each in (old, new)] == [old, new]
     await node.deploy("1.2", bug("pricing"))
     assert (await node.check("1.2")).services[0].links == []

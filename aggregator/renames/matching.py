@@ -120,7 +120,7 @@ class _Matcher:
         return [each for each in joined(self._shared, original) if self._find_original(each) == original]
 
     def _settle(self, match: _Match, names: Iterable[str]) -> list[Decision]:
-        """`names` continue the same original name, or could. Of those in one release, at most one may do so."""
+        """`names` continue the same original name, or could. In each release, at most one name may do so."""
         error, ended = match.newer, list[Decision]()
         has_only_moved = error.path.functions == match.older.path.functions
         for name in names:

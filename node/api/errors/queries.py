@@ -180,8 +180,8 @@ class ErrorList:
         related = await run_in_slices(related_to(group, repository, self._known))
         first = self._known.ledger.all_signatures_of(named) if pattern_of(self._state, group) else ()
         links = list_links(self._state, group)
-        first = first or [each.newer for each in reversed(links)]
-        sampled = dict.fromkeys([*first, *signatures])  # a member of a pattern shows its own sample
+        # A member of a pattern shows its own sample, and a renamed error shows its newest code.
+        sampled = dict.fromkeys([*first, *(each.newer for each in reversed(links)), *signatures])
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
         linked = await self._read_linked_samples(links)

@@ -114,7 +114,7 @@ def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
 
 
 def explain_detail(detail: Detail, name: str = "") -> Answer:
-    """Of several linked names, it explains the one that was typed as `name`."""
+    """If the error has linked names, `name` selects the one to explain."""
     signature = detail.errors[0].signature if detail.errors else detail.group
     explained = Explained(signature=signature, group=detail.group)
     if detail.records:

@@ -77,9 +77,9 @@ class WholeFiler(Counted):
         )
         return self
 
-    async def send(self, *records, **fields):
+    async def send(self, *records, user=0, **fields):
         """Returns the names under which they were counted."""
-        delivery = Delivery(0)
+        delivery = Delivery(user)
         records = [
             msgspec.convert({"count": 3, "release": "2.0", **each, **fields}, ErrorRecord)
             for each in records

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from aggregator.issues.knowledge import Knowledge
 from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_public
 from aggregator.signature.s1 import sign_and_describe
 from aggregator.state.links import Link
 from aggregator.steps import Slowly
@@ -21,19 +22,26 @@ def describe_link(link: Link, known: Knowledge) -> LinkRow:
 def compare_links(
     links: Sequence[Link], samples: Mapping[str, ErrorRecord], known: Knowledge
 ) -> Slowly[list[LinkRow]]:
-    """`samples` has one record for some of the names. A link names its calls only if both of its names have one."""
+    """`samples` maps error names to records. A link names its calls only if both of its errors have a sample."""
     calls: dict[str, list[str]] = {}
     for name, sample in samples.items():
-        _, described = yield from sign_and_describe(sample)
-        calls[name] = [f"{each.shown_module}.{each.function}".strip(".") for each in described.path]
-    rows = [describe_link(each, known) for each in links]
-    return [
-        replace(
-            row,
-            removed_calls=[each for each in calls[row.continues] if each not in calls[row.name]],
-            added_calls=[each for each in calls[row.name] if each not in calls[row.continues]],
-        )
-        if row.name in calls and row.continues in calls
-        else row
-        for row in rows
-    ]
+        calls[name] = yield from _list_calls(sample)
+    rows: list[LinkRow] = []
+    for link in links:
+        row, older, newer = describe_link(link, known), calls.get(link.older), calls.get(link.newer)
+        if older and newer:
+            removed = [each for each in older if each not in newer]
+            added = [each for each in newer if each not in older]
+            row = replace(row, removed_calls=removed, added_calls=added)
+        rows.append(row)
+    return rows
+
+
+def _list_calls(sample: ErrorRecord) -> Slowly[list[str]]:
+    """The names are redacted again, because an earlier release may have stored the sample."""
+    _, described = yield from sign_and_describe(sample)
+    calls: list[str] = []
+    for place in described.path:
+        calls.append(redact_public(f"{place.shown_module}.{place.function}".strip(".")))
+        yield
+    return calls

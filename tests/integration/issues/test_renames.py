@@ -1,14 +1,17 @@
 """An error keeps its issue through a refactoring. The real services run in memory."""
 
+import msgspec
 import pytest
 import trio
 
 from aggregator.counts.release_names import read_release
 from aggregator.notify.new_errors import NewErrors
+from aggregator.records.record import ErrorRecord
 from aggregator.renames import matching
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.lookups import find_link, list_names
+from aggregator.state.lookups import find_link, list_links, list_names
 from aggregator.steps import finish
+from node.api.errors.links import compare_links
 from node.api.queries import Queries
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.releases import ReleaseFilter
@@ -422,3 +425,23 @@ async def test_show_and_explain_name_the_link_and_the_command_that_undoes_it(nod
     assert [explain_detail(detail, each[:11]).value.signature for each in (old, new)] == [old, new]
     await node.deploy("1.2", bug("pricing"))
     assert (await node.check("1.2")).services[0].links == []
+
+
+async def test_user_with_a_higher_id_does_not_replace_the_title_of_an_issue(node):
+    old = await node.deploy("1.0", bug(), count=1)
+    new = await node.deploy("1.1", bug("pricing"), user=1000)
+    await node.file()
+    assert node.continued(new) == old
+    assert node.github.virtual.issues[1].issue.title.endswith("in app.share")
+
+
+async def test_changed_calls_of_a_stored_sample_are_redacted_again(node):
+    token = "ghp_" + "aBcDeFgHiJkLmNoPqRsTuVwXyZaBcDeFgHiJ"
+    old = await node.deploy("1.0", bug())
+    new = await node.deploy("1.1", bug(caller="process"))
+    samples = msgspec.convert(
+        {old: bug(caller=token), new: bug(caller="process")}, dict[str, ErrorRecord]
+    )
+    (row,) = finish(compare_links(list_links(node.known.shared, old), samples, node.known))
+    assert (len(row.removed_calls), row.added_calls) == (1, ["app.process"])
+    assert token not in row.removed_calls[0]

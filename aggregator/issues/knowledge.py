@@ -104,7 +104,7 @@ def known_total(
 
 
 def _with_newest_code(total: Total, newest: Total | None) -> Total:
-    """A renamed error shows its code as it is now. As everywhere, the title and samples are the lowest user's."""
+    """Prefer the title and samples of the newest name, unless a user with a lower id has reported only older names."""
     if newest is None or min(newest.users, default=0) > min(total.users, default=0):
         return total
     return msgspec.structs.replace(

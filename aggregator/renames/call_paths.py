@@ -30,9 +30,8 @@ class CallPath(msgspec.Struct, frozen=True, gc=False):
 
     signature: str
     service: str
-    release: (
-        int  # An error that occurs in a further release may settle a choice, so it is compared again.
-    )
+    # A sample from another release changes the path, so that an ambiguous match is compared again.
+    release: int
     key: int  # Only paths with one key are compared. It covers everything that must be equal.
     functions: tuple[int, ...]
     sources: tuple[int, ...]  # A call without its source line has 0, which is the hash of an empty text.

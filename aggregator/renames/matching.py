@@ -83,7 +83,7 @@ class _Matcher:
         best = [each for each in alike if each.path.functions == error.path.functions] or alike
         originals = {self._find_original(each.name) for each in best}
         if len(originals) > 1:
-            # An error that has another name in this release is no candidate. `_settle` judges a single one.
+            # Drop the candidates that already have a name in this release. `_settle` decides about a sole candidate.
             originals = {each for each in originals if not self._is_taken(each, error)}
             best = [each for each in best if self._find_original(each.name) in originals]
         if len(originals) != 1:

@@ -15,12 +15,13 @@ def describe_link(link: LinkRow) -> str:
 
 
 def list_changes(link: LinkRow) -> list[str]:
-    """The calls in which the two stack traces differ. The innermost ones say most."""
-    return [
-        f"{label}: {', '.join(['…'] * (len(calls) > CALLS) + calls[-CALLS:])}"
-        for label, calls in (("Removed calls", link.removed_calls), ("Added calls", link.added_calls))
-        if calls
-    ]
+    """The calls in which the two stack traces differ. A long list keeps only its innermost calls."""
+    lines: list[str] = []
+    for label, calls in (("Removed calls", link.removed_calls), ("Added calls", link.added_calls)):
+        if calls:
+            shown = ["…", *calls[-CALLS:]] if len(calls) > CALLS else calls
+            lines.append(f"{label}: {', '.join(shown)}")
+    return lines
 
 
 def write_split_command(link: LinkRow) -> str:

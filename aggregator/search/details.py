@@ -25,6 +25,8 @@ OURS = frozenset(
     {"request", "task", "transaction", "span", "trace", "notes", "logged", "browser", "ci", "job"}
 )
 CONTAINERS = frozenset({"tags", "extra", "attributes"})
+# A number with fewer digits, such as an order number, often occurs in a random id by chance.
+_ID_DIGITS = 8
 
 _ID = re.compile(r"\d\D{0,8}+\d\D{0,8}+\d|\w@\w")
 _JOINT = re.compile(r'[:=\s"]')
@@ -61,6 +63,7 @@ class Term:
     def __init__(self, word: str) -> None:
         self._word, self._tag = word, read_pair(word)
         self._is_id = bool(_ID.search(word))
+        self._is_short_number = word.isdecimal() and len(word) < _ID_DIGITS
         *names, last = _JOINT.split(word)
         pieces = {last, *(part for name in names for part in name.split("."))} - {"", ANY}
         self._pieces = [_spell(each) for each in sorted(pieces, key=len, reverse=True)[:4]]
@@ -87,7 +90,7 @@ class Term:
         # Our library numbers its ids, so `5d1c-1` is not the beginning of `5d1c-16`.
         is_other_id = "-" in word and details.id.removeprefix(word).isdecimal()
         for text in (
-            details.id if self._is_id and not is_other_id else "",
+            details.id if self._is_id and not is_other_id and self._may_be_part_of(details.id) else "",
             details.message,
             *details.messages,
             *details.logs,
@@ -113,6 +116,9 @@ class Term:
                 return True
         return False
 
+    def _may_be_part_of(self, random_id: str) -> bool:
+        return not self._is_short_number or self._word == random_id
+
     def _is_in_context(self, context: dict[str, Any]) -> bool:
         match context:
             case {"request": {"method": str(method), "route": str(route)}} if (
@@ -127,6 +133,8 @@ class Term:
         if tag and tag.value in (value, ANY) and ".".join(("", *path)).endswith(f".{tag.key}"):
             return True
         if path[0] in PROCESS or not (self._is_id or NOISY.isdisjoint(path)):
+            return False
+        if path == ("trace",) and not self._may_be_part_of(value):
             return False
         names = () if path[0] in OURS else path[1:] if path[0] in CONTAINERS else path
         return self._word in f"{'.'.join(names)}={value}"

@@ -63,7 +63,7 @@ def main() -> None:
         print(f"aggregator {__version__}")
         return
     if sys.argv[1:2] == ["follow"]:
-        from aggregator.client import follow
+        from aggregator.reporters.follow import command as follow
 
         sys.exit(follow.main(sys.argv[2:]))
     if sys.argv[1:2] == ["node"] or sys.argv[1:4:2] == ["--config", "node"]:
@@ -80,7 +80,7 @@ def main() -> None:
 
 
 def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
-    from aggregator.client.private_node.extra import has_light_extra
+    from aggregator.reporters.private_node.extra import has_light_extra
 
     words = [
         word
@@ -147,7 +147,7 @@ def execute(arguments: Sequence[str]) -> int:
         os.environ["AGGREGATOR_ENVIRONMENT"] = environment  # the command may report its own errors
     schedule = {option[2:]: options[option] for option in SCHEDULE if option in options}
     try:
-        from aggregator.client.exec import run
+        from aggregator.reporters.exec.command import run
 
         service, silence = options.get("--service"), options.get("--silence")
         return run(command, service=service, severity=severity, schedule=schedule, silence=silence)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.surface.old_paths import OLD_PATHS
+from tests.surface.old_paths import ALIASES, OLD_PATHS
 
 pytestmark = pytest.mark.long  # These tests parse the whole source.
 
@@ -17,8 +17,10 @@ FILES = {
     ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
     for package in ("aggregator", "node")
     for path in sorted((ROOT / package).rglob("*.py"))
+    if path not in ALIASES.values()
 }
 
+REPORTERS = "aggregator.reporters"
 FIXES = ("aggregator.pulls", "node.pulls", "node.sandbox")
 CI = ("aggregator.ci", "node.ci")
 # Only these lists and front ends name fixes or CI.
@@ -58,7 +60,7 @@ LIBRARY_CIRCLES = {
         "node.cli",
     ): "the command hands all other verbs to the node, if it is installed",
     ("aggregator.__main__", "node.cli.report"): "`exec --config` reads the settings of a node",
-    ("aggregator.client.dry_run", "node.cli.namer"): "an installed node gives better names",
+    ("aggregator.reporters.follow.dry_run", "node.cli.namer"): "an installed node gives better names",
 }
 
 # A package of `aggregator` imports only from its own layer and from those above it in this list.
@@ -86,6 +88,7 @@ CLIENT_USES = {
     "aggregator.limits",
     "aggregator.output",
     "aggregator.redact",
+    REPORTERS,
     "aggregator.shapes",
     "aggregator.steps",
     "aggregator.times",
@@ -158,7 +161,10 @@ def within(module, packages):
 
 
 def is_library(module):
-    return module == "aggregator" or within(module, ["aggregator.client", "aggregator.__main__"])
+    """The library and the reporters do I/O, and run without the node's dependencies."""
+    return module == "aggregator" or within(
+        module, ["aggregator.client", "aggregator.__main__", REPORTERS]
+    )
 
 
 def part_of(module):
@@ -238,6 +244,11 @@ def test_client_imports_only_the_standard_library():
             assert not [
                 each for each in loaded_by(module) - {"aggregator"} if not within(each, allowed)
             ], module
+
+
+def test_only_the_command_and_the_node_import_the_reporters():
+    users = {module for module, used in own_imports() if within(used, [REPORTERS])}
+    assert {each for each in users if not within(each, [REPORTERS, "node"])} == {"aggregator.__main__"}
 
 
 def test_each_library_is_used_only_in_its_folder():

@@ -2,7 +2,7 @@
 
 It never raises into the program, waits only within a small budget, uses bounded memory, and counts what it dropped.
 
-    api, watch, hooks, exec    the program calls these, or Python does
+    api, watch, hooks          the program calls these, or Python does
         │ capture              in the caller's thread: types, short texts, code objects, line numbers; microseconds
         ▼
     queue                      errors that wait; a repeat only raises a count; a full queue drops and counts
@@ -14,8 +14,8 @@ It never raises into the program, waits only within a small budget, uses bounded
         ▼
     the ingest socket of the node
 
-`install()` loads all that the library needs. But `exec`, and running programs of releases up to 0.13.1, load some of
-these files after an upgrade, so the files never move. Each topic begins with its first file:
+`install()` loads all that the library needs. But running programs of releases up to 0.13.1 load some of these files
+after an upgrade, so the files never move. Each topic begins with its first file:
 
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored,
@@ -24,12 +24,14 @@ these files after an upgrade, so the files never move. Each topic begins with it
 - who wrote a log line: the folder `authors`
 - from exception to record: capture, own_code, log_fields, queue, build
 - storms: storm, confirmations, likeness, sent_users
-- facts about the machine and the packages: machine, disks, packages
-- hangs: progress, watchdog, stacks, awaits, hang_report, hang; for `exec`: silence
+- facts about the machine and the packages: machine, disks, cgroup, packages
+- hangs: progress, watchdog, stacks, awaits, hang_report, hang
 - delivery: worker, sender, handover, outbox, spool, transport, connection
-- `aggregator exec`: exec, relay, exit_status, job, ending, slurm_job, python_names, reported, shown
-- `exec` with a schedule: check_in, time_zone
-- `exec` in a unit: main_process, notify_relay, witness, cgroup
-- `aggregator follow`: follow, folding, excerpt, dry_run, journal_tail, cursor
-- failed units: unit_watcher, unit_choice, unit_runs, failed_unit, journal, once
+- what a program tells `exec` and systemd: reported, exit_status, shown, journal, and the folders `deployment` and
+  `private_node`
+
+`job`, `check_in` and `slurm_job` are only aliases of modules in `aggregator.reporters`.
 """
+
+# The modules that have moved to `aggregator.reporters` keep their former paths through the alias files in this folder.
+__path__.append(__path__[0].removesuffix("client") + "upgrade/client")

@@ -106,7 +106,7 @@ def make_parser() -> Verb:
 def make_full_parser() -> Verb:
     """The parser with the options of `exec` and `follow`, which parse their own. Use it to describe, not to parse."""
     from aggregator.__main__ import HELP
-    from aggregator.client import follow
+    from aggregator.reporters.follow import command as follow
 
     # `exec` starts faster without argparse, so only its help lists its options.
     parser = make_parser()
@@ -608,7 +608,7 @@ def main() -> NoReturn:
 def show_help(parser: Verb, words: list[str], every: bool) -> NoReturn:
     if words[:1] in (["exec"], ["follow"]):  # they read their options themselves
         from aggregator.__main__ import execute
-        from aggregator.client import follow
+        from aggregator.reporters.follow import command as follow
 
         sys.exit((execute if words[0] == "exec" else follow.main)(["--help"]))
     if words == ["all"] or (every and not words):

@@ -74,9 +74,9 @@ def report(
 
 def read_input() -> dict[str, Any]:
     """The fields of a record from the end of standard input: a message, a stack trace or a log."""
-    from aggregator.client.job import prepare_trace, read_outputs
     from aggregator.output.lines import LINE_BYTES, Tail
     from aggregator.output.reason import is_log
+    from aggregator.reporters.job import prepare_trace, read_outputs
 
     tail = Tail()
     while data := sys.stdin.buffer.read(LINE_BYTES):
@@ -139,7 +139,7 @@ def run_command(cli: Cli, arguments: list[str]) -> int:
 
 def follow(cli: Cli, arguments: list[str]) -> int:
     """The same for `aggregator follow`."""
-    from aggregator.client.follow import main
+    from aggregator.reporters.follow.command import main
 
     if cli.config_path:
         use_config(cli.config_path)

@@ -15,13 +15,13 @@ import trio
 
 from aggregator import limits
 from aggregator.client.disks import is_out_of_space, measure_fullest_disk
-from aggregator.client.foreign import ThisMachine
 from aggregator.counts.page import window_at
 from aggregator.counts.tally import Seen
 from aggregator.machines.faults import FaultEvidence, find_device, make_fault_record, sign_fault
 from aggregator.machines.hosts import read_ran_on
 from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
 from aggregator.records.record import ErrorRecord
+from aggregator.reporters.foreign import ThisMachine
 from aggregator.text import UNREADABLE
 from node.clock import Clock
 from node.store import Store, StoreError, Trouble

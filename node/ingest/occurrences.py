@@ -15,7 +15,6 @@ import structlog
 import trio
 
 from aggregator import limits
-from aggregator.client.foreign import ThisMachine
 from aggregator.machines.hosts import read_ran_on
 from aggregator.occurrences.allowance import Allowance
 from aggregator.occurrences.occurrence import SERIALS, make_id, make_occurrence, move_to_host
@@ -23,6 +22,7 @@ from aggregator.records.personal import USER_HASH, redact_personal
 from aggregator.records.record import BadRecord, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import make_private
+from aggregator.reporters.foreign import ThisMachine
 from aggregator.state.erasures import Erasures, milliseconds
 from aggregator.steps import Slowly
 from aggregator.text import one_line

@@ -11,7 +11,7 @@ from collections import defaultdict
 import trio
 
 from aggregator import limits
-from aggregator.client.python_names import name_module
+from aggregator.reporters.python_names import name_module
 
 PATIENCE = 2.0  # seconds; the sender chooses the paths, and a file system may hang
 REMEMBERED = 4_096  # files; then all are forgotten

@@ -1,4 +1,4 @@
 """The light node that `aggregator exec` runs for one job. Begin with `__main__`.
 
-`aggregator/client/private_node` starts and stops it.
+`aggregator/reporters/private_node` starts and stops it.
 """

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import Any
 
 from aggregator.client.private_node.directory import IN_USE
-from aggregator.client.private_node.invitation import CannotStart
-from aggregator.client.private_node.leftovers import CHECK_SECONDS, Leftovers
-from aggregator.client.private_node.process import MISSING_EXTRA
-from aggregator.client.relay import print_line
+from aggregator.reporters.exec.relay import print_line
+from aggregator.reporters.private_node.invitation import CannotStart
+from aggregator.reporters.private_node.leftovers import CHECK_SECONDS, Leftovers
+from aggregator.reporters.private_node.process import MISSING_EXTRA
 
 # structlog loads these packages if the job's environment has them. They would only take memory from the job.
 UNWANTED_MODULES: dict[str, Any] = dict.fromkeys(("greenlet", "rich", "twisted"))

@@ -13,12 +13,12 @@ import structlog
 import trio
 
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL
-from aggregator.client.private_node.invitation import CannotStart
-from aggregator.client.private_node.leftovers import CHECK_IN, CHECK_SECONDS, ERROR, Leftovers
-from aggregator.client.private_node.process import DELIVERY_SECONDS
-from aggregator.client.relay import print_line
 from aggregator.cluster.invitation import BadToken
 from aggregator.cluster.light.trouble import BUSY
+from aggregator.reporters.exec.relay import print_line
+from aggregator.reporters.private_node.invitation import CannotStart
+from aggregator.reporters.private_node.leftovers import CHECK_IN, CHECK_SECONDS, ERROR, Leftovers
+from aggregator.reporters.private_node.process import DELIVERY_SECONDS
 from node.clock import SystemClock, YieldToThreads
 from node.cluster import NetworkError, fleet_file
 from node.cluster.network.failures import CROWDED

@@ -6,7 +6,6 @@ from pathlib import Path
 
 from aggregator import limits
 from aggregator.ci.logs.analyze import Analyzer
-from aggregator.client.ending import describe
 from aggregator.output.entries import remove_data
 from aggregator.output.failure import read_failure, read_mixed
 from aggregator.output.lines import LineSplitter
@@ -14,6 +13,7 @@ from aggregator.output.stream import LogReader
 from aggregator.output.traces import shorten
 from aggregator.output.wrappers import Unwrapper
 from aggregator.records.record import ErrorRecord, decode, encode
+from aggregator.reporters.ending import describe
 from tests.unit.log_wrappers import WRAPPERS
 
 DATA = Path(__file__).parents[1] / "unit/data"

@@ -8,7 +8,7 @@ import pytest
 
 from node.cli.app import find, make_parser
 from tests.fleet.harness import ROOT
-from tests.surface.old_paths import OLD_PATHS
+from tests.surface.old_paths import ALIASES, OLD_PATHS
 
 
 def run(code):
@@ -26,10 +26,21 @@ def test_moved_module_is_the_new_one():
             assert module.__spec__.name == parts[0]
 
 
+def test_module_that_has_left_the_library_is_the_new_one():
+    assert len(ALIASES) == 34
+    for old in ALIASES:
+        module = import_module(old)
+        assert module.__name__.startswith("aggregator.reporters.")
+        assert module is import_module(module.__name__)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("code", "home"),
     [
+        ("from aggregator.client import follow as found", "aggregator.reporters.follow.command"),
+        ("from aggregator.client.exec import run as found", "aggregator.reporters.exec.command"),
+        ("import aggregator.client.hosts.container as found", "aggregator.reporters.exec.container"),
         ("import node.jobs.perform; found = node.jobs.perform.drive", "node.tasks.perform"),
         ("from aggregator.issues import stale as found", "aggregator.issues.life.stale"),
         ("from aggregator.issues.due import judge as found", "aggregator.issues.due.verdict"),
@@ -50,9 +61,7 @@ def test_unknown_paths_and_names_fail_as_usual():
 
 @pytest.mark.long
 def test_library_loads_no_finder():
-    library = (
-        "aggregator.__main__, aggregator.client.api, aggregator.client.job, aggregator.client.follow"
-    )
+    library = "aggregator.__main__, aggregator.client.api, aggregator.reporters.follow.command"
     assert run(f"import sys, {library}; print('aggregator.upgrade.names' in sys.modules)") == "False"
 
 

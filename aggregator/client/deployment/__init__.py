@@ -1,10 +1,13 @@
 """A program tells others which service and release it is.
 
-It tells the node that it runs through `run_file`. `running_command` does so for the command of `exec`.
+It tells the node that it runs through `run_file`. `exec` does so for its command.
 
 `install()` tells `exec` its service, release and environment, because a killed program cannot report them itself.
-`announcement` is the library's side, and `listener` is the side of `exec`.
+`announcement` is the library's side, and `reporters/exec/listener.py` is the side of `exec`.
 
 The message is a datagram to an abstract Unix socket. An inherited descriptor would fail, because daemons close and
 reuse descriptors. A file would need a writable directory, and could be cleaned away during a long run.
 """
+
+# This folder has the alias files of the modules that have moved.
+__path__.append(__path__[0].removesuffix("client/deployment") + "upgrade/client/deployment")

@@ -1,4 +1,4 @@
-"""With an invitation, `exec` runs a light node for one job, the private node. Begin with `process`.
+"""How a program finds the private node of its job. `reporters/private_node` starts and stops that node."""
 
-`node/private_node` is the program of that node.
-"""
+# This folder has the alias files of the modules that have moved.
+__path__.append(__path__[0].removesuffix("client/private_node") + "upgrade/client/private_node")

@@ -6,8 +6,8 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from aggregator.client.private_node.extra import has_light_extra
-from aggregator.client.unit_choice import DROP_IN, WATCHER, is_any_enabled
+from aggregator.reporters.private_node.extra import has_light_extra
+from aggregator.reporters.units.choice import DROP_IN, WATCHER, is_any_enabled
 from node.cli.command import Answer, Cli, Problem
 from node.cli.running.units import UNITS, fill_unit, find_folder, run_program, systemctl
 from node.cluster.libp2p_install import require_libp2p

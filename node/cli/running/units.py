@@ -15,9 +15,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from aggregator.client import api
-from aggregator.client.failed_unit import Ending
-from aggregator.client.unit_choice import DROP_IN, WATCHER, find_unit_folder, is_any_enabled
-from aggregator.client.unit_runs import SECONDS, SETTLE_SECONDS, Manager, report_run
+from aggregator.reporters.units.choice import DROP_IN, WATCHER, find_unit_folder, is_any_enabled
+from aggregator.reporters.units.failed_unit import Ending
+from aggregator.reporters.units.runs import SECONDS, SETTLE_SECONDS, Manager, report_run
 from node.cli.command import Answer, Cli, Problem, Usage
 
 UNITS = Path(__file__).parents[2] / "systemd"

@@ -4,7 +4,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from aggregator.client.unit_choice import WATCHER, find_unit_folder, is_any_enabled
+from aggregator.reporters.units.choice import WATCHER, find_unit_folder, is_any_enabled
 from node.api.schemas.status import Finding
 from node.ops.doctor.case import Case, advice, ok, problem, unknown
 

@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from aggregator.client import access
-from aggregator.client.job import read_outputs
+from aggregator.reporters.job import read_outputs
 from node.store import database
 from tests.integration.fake_node import FakeNode
 from tests.integration.powers import without_powers
@@ -28,7 +28,7 @@ PROGRAMS = {
     "crash": CRASH,
     "captured before": "aggregator.install()\ntry: 1 / 0\nexcept Exception: aggregator.capture(); raise",
     "watched": "with aggregator.watch(): 1 / 0",
-    "exec": "from aggregator.client.exec import run; sys.exit(run(['false']))",
+    "exec": "from aggregator.reporters.exec.command import run; sys.exit(run(['false']))",
 }
 GROUP = os.getgid() or 1
 
@@ -116,7 +116,7 @@ def test_the_fix_is_not_taken_for_the_error_of_a_program(tmp_path):
     (tmp_path / "log").write_text(line + "\n")
     code = f"""
         import os
-        from aggregator.client import follow
+        from aggregator.reporters.follow import command as follow
         os.dup2(os.open("{tmp_path}/log", os.O_RDONLY), 0)
         follow.main([])
     """

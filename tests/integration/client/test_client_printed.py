@@ -31,7 +31,7 @@ def report(folder, code, options="", under_exec=False):
     if under_exec:
         (folder / "mill.py").write_text(code)
         command = [sys.executable, str(folder / "mill.py")]
-        code = f"import sys; from aggregator.client.exec import run; sys.exit(run({command}))"
+        code = f"import sys; from aggregator.reporters.exec.command import run; sys.exit(run({command}))"
     with FakeNode(folder / "ingest.sock") as node:
         run(folder, code, TMPDIR=str(folder))
     assert not list(folder.glob("aggregator-*"))
@@ -156,7 +156,7 @@ def test_traceback_after_a_log_line_about_it_does_not_count_again(tmp_path):
 @pytest.mark.long
 async def test_shown_exception_that_ends_a_job_is_one_crash(tmp_path, handler):
     (tmp_path / "mill.py").write_text(HEAD.format("") + CATCH + handler)
-    code = f"from aggregator.client.exec import run; run([{sys.executable!r}, '{tmp_path}/mill.py'])"
+    code = f"from aggregator.reporters.exec.command import run; run([{sys.executable!r}, '{tmp_path}/mill.py'])"
     async with ingesting(tmp_path, clock=SystemClock()) as node:
         await trio.to_thread.run_sync(run, tmp_path, code)
         total = finish(node.counting.ledger.total(node.counting.ledger.signatures()))

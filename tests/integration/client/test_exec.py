@@ -23,7 +23,7 @@ def node(tmp_path: Path) -> Generator[FakeNode]:
         yield node
 
 
-EXEC = "import sys; from aggregator.client.exec import run; sys.exit(run(sys.argv[1:] or {argv!r}))"
+EXEC = "import sys; from aggregator.reporters.exec.command import run; sys.exit(run(sys.argv[1:] or {argv!r}))"
 
 
 def execute(folder: Path, *argv: str, service: str = "") -> tuple[int, str, str]:
@@ -116,7 +116,8 @@ def test_exec_says_that_the_kernel_killed_the_program_because_no_memory_was_left
     (tmp_path / file).write_text("oom 1\noom_kill 1\n")
     program = """
         import sys
-        from aggregator.client import cgroup, exec
+        from aggregator.client import cgroup
+        from aggregator.reporters.exec import command as exec
         cgroup.CGROUP, cgroup.CGROUPS = {groups!r}
         sys.exit(exec.run(["sh", "-c", "{kill} kill -KILL $$"], service="resize"))
     """
@@ -179,7 +180,7 @@ def test_exec_runs_scripts_without_an_interpreter_line(tmp_path: Path, node: Fak
     (tmp_path / "script").chmod(0o700)
     command = f"""
         import os, sys
-        from aggregator.client.exec import run
+        from aggregator.reporters.exec.command import run
         file = os.open({str(tmp_path / "file")!r}, os.O_WRONLY | os.O_CREAT)
         os.set_inheritable(file, True)
         sys.exit(run([{str(tmp_path / "script")!r}, "--option", str(file)]))

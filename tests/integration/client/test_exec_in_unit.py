@@ -11,7 +11,8 @@ import textwrap
 
 import pytest
 
-from aggregator.client import cgroup, notify_relay
+from aggregator.client import cgroup
+from aggregator.reporters.exec import notify_relay
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import SECONDS, environment
 

@@ -115,7 +115,7 @@ PROGRAMS = {
         main()
     """,
 }
-EXEC = "import sys; from aggregator.client.exec import run; sys.exit(run(sys.argv[1:] or {argv!r}))"
+EXEC = "import sys; from aggregator.reporters.exec.command import run; sys.exit(run(sys.argv[1:] or {argv!r}))"
 
 
 @pytest.fixture

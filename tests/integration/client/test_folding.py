@@ -12,12 +12,12 @@ import msgspec
 import pytest
 
 from aggregator import limits
-from aggregator.client import folding
-from aggregator.client.folding import FoldingReporter
 from aggregator.counts.page import read_body
 from aggregator.output.stream import Finding
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.records.severity import severity_of
+from aggregator.reporters.follow import folding
+from aggregator.reporters.follow.folding import FoldingReporter
 from aggregator.signature import sign
 from node.store.count_tables import read_pages
 from tests.benchmarks.storm import MESSAGES, fill, wait_counted

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from aggregator.client import journal
-from aggregator.client.foreign import BOOT_ID
-from aggregator.client.journal_tail import JournalTail
+from aggregator.reporters.follow.journal_tail import JournalTail
+from aggregator.reporters.foreign import BOOT_ID
 from tests.fleet.shop import eventually
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import PATIENT, ROOT, SECONDS, environment

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from aggregator.client import foreign
-from aggregator.client.foreign import ThisMachine
+from aggregator.reporters import foreign
+from aggregator.reporters.foreign import ThisMachine
 
 BOOT, OTHER_BOOT = "0123456789abcdef" * 2, "f" * 32
 HOUR = timedelta(hours=1)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from aggregator.client import processes
+from aggregator.reporters.exec import processes
 from tests.fleet.machines import wait_for
 
 HOUR = 3_600

@@ -6,12 +6,12 @@ import time
 
 import pytest
 
-from aggregator.client.cursor import Cursor
 from aggregator.client.machine import MachineGauge
 from aggregator.client.shown import ShownExceptions
-from aggregator.client.unit_choice import DROP_IN, WATCHER
-from aggregator.client.unit_runs import EXITED, FAILED, Manager
-from aggregator.client.unit_watcher import UnitWatcher
+from aggregator.reporters.cursor import Cursor
+from aggregator.reporters.units.choice import DROP_IN, WATCHER
+from aggregator.reporters.units.runs import EXITED, FAILED, Manager
+from aggregator.reporters.units.watcher import UnitWatcher
 from node.cli.command import Cli
 from node.cli.running import units
 from node.ops.doctor.units import check_watcher

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.client.ending import describe, find_error_line, find_stack_trace, name_program
-from aggregator.client.python_names import complete_names
 from aggregator.records.record import ErrorRecord, parse_traceback
+from aggregator.reporters.ending import describe, find_error_line, find_stack_trace, name_program
+from aggregator.reporters.python_names import complete_names
 from aggregator.signature import sign
 
 TRACEBACKS = Path(__file__).parents[1] / "data" / "tracebacks.txt"

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from aggregator import limits
-from aggregator.client.excerpt import Excerpts
 from aggregator.issues.text.render import LOG_BYTES
 from aggregator.output.stream import LogReader
 from aggregator.redact import make_private
+from aggregator.reporters.follow.excerpt import Excerpts
 
 TOKEN = "ghp_" + "Zq7x" * 9
 

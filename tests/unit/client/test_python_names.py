@@ -8,7 +8,7 @@ from types import CodeType
 
 import pytest
 
-from aggregator.client.python_names import Source, complete_names, name_module, qualify
+from aggregator.reporters.python_names import Source, complete_names, name_module, qualify
 
 ROOT = Path(__file__).parents[3]
 HEADER = "Traceback (most recent call last):"

@@ -2,8 +2,8 @@
 
 import pytest
 
-from aggregator.client import time_zone
-from aggregator.client.time_zone import find_zone
+from aggregator.reporters.exec import time_zone
+from aggregator.reporters.exec.time_zone import find_zone
 
 
 @pytest.fixture

@@ -4,10 +4,10 @@ from collections import Counter
 
 import msgspec
 
-from aggregator.client.job import prepare_trace, read_outputs
 from aggregator.output.lines import clean
 from aggregator.output.stream import LogReader
 from aggregator.records.record import decode
+from aggregator.reporters.job import prepare_trace, read_outputs
 from aggregator.signature import sign
 
 

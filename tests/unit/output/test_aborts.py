@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.client.job import prepare_trace, read_outputs
 from aggregator.output.cpp import START
 from aggregator.output.stream import LogReader
 from aggregator.output.traces import read_text
 from aggregator.records.record import ErrorRecord
+from aggregator.reporters.job import prepare_trace, read_outputs
 from aggregator.signature import sign
 
 DATA = Path(__file__).parents[1] / "data/aborts"

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.client.job import read_outputs
 from aggregator.output import supervisors
 from aggregator.output.entries import remove_data
 from aggregator.output.stream import LogReader
 from aggregator.output.structured import remove_locals
+from aggregator.reporters.job import read_outputs
 
 JAVA = [
     "mill.JamException: stuck",

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.client.ending import name_job
 from aggregator.output import stream
 from aggregator.output.failure import read_failure, read_mixed
 from aggregator.output.lines import LINE_BYTES, TAIL_BYTES, LineSplitter, Tail
 from aggregator.output.log_line import read_log_line
 from aggregator.output.stream import LogReader
 from aggregator.records.record import parse_traceback
+from aggregator.reporters.ending import name_job
 
 DATA = Path(__file__).parents[1] / "data"
 TRACES = re.split("^####.*\n####.*\n", (DATA / "tracebacks.txt").read_text(), flags=re.MULTILINE)[1:]

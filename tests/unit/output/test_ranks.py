@@ -4,10 +4,10 @@ import random
 
 import pytest
 
-from aggregator.client.job import read_outputs
 from aggregator.output.raised import CAUSE, CONTEXT
 from aggregator.output.ranks import separate_ranks
 from aggregator.output.slurm import find_failed_task
+from aggregator.reporters.job import read_outputs
 from tests.unit.output.named import sign_crash
 
 HEADER = "Traceback (most recent call last):"

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.client.job import prepare_trace, read_outputs
 from aggregator.issues.text import render
 from aggregator.output.lines import clean
 from aggregator.output.traces import read_text
@@ -18,6 +17,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import hide_quoted_values
 from aggregator.redact.call_log import cut_call_log
+from aggregator.reporters.job import prepare_trace, read_outputs
 from aggregator.signature import sign
 from aggregator.steps import finish
 from tests.unit.issues.text.test_render import BUNDLE, NOW, SETTINGS

@@ -41,9 +41,9 @@ MODULES = modules_of(
     "aggregator.records",
     "aggregator.output",
     "aggregator.ci.logs.outside",
-    "aggregator.client.ending",
+    "aggregator.reporters.ending",
     "aggregator.client.likeness",
-    "aggregator.client.python_names",
+    "aggregator.reporters.python_names",
 )
 FIXERS = modules_of("aggregator.pulls.fix", "aggregator.pulls.fixers")
 SIZE = 8_192
@@ -157,7 +157,10 @@ def test_no_expression_has_possessive_groups():
     Debian 12 has Python 3.11.2. There, secrets stayed in the text, and each value led to a separate error.
     """
     others = modules_of(
-        "aggregator.pulls", "aggregator.ci", "aggregator.client.excerpt", "aggregator.upgrade.formats"
+        "aggregator.pulls",
+        "aggregator.ci",
+        "aggregator.reporters.follow.excerpt",
+        "aggregator.upgrade.formats",
     )
     for module in MODULES + others:
         for name, pattern in patterns_of(module).items():

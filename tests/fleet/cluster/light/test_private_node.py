@@ -22,7 +22,7 @@ pytestmark = pytest.mark.long
 EXEC = """
 import sys
 from aggregator.__main__ import execute
-from aggregator.client.private_node import process
+from aggregator.reporters.private_node import process
 process.DELIVERY_SECONDS, process.KILL_SECONDS = float(sys.argv[1]), 600
 sys.exit(execute(sys.argv[2:]))
 """

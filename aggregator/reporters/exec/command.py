@@ -1,0 +1,343 @@
+"""Run a command as it would run alone, and report how it ended if it failed.
+
+The command inherits standard input and all open descriptors. Its outputs go through this process (see `relay`).
+As the main process of a systemd unit, this process has further duties (see `main_process`).
+With an invitation, it runs a light node beside the command (see `private_node`).
+Most commands succeed, so the code that reports is imported only when there is something to report.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import signal
+import subprocess
+import sys
+import time
+
+from aggregator.client.cgroup import count_memory_kills
+from aggregator.client.deployment.announcement import EXEC_VARIABLE
+from aggregator.client.exit_status import (
+    BY_SIGNAL,
+    REPORTED,
+    as_exit_status,
+    list_temporary_directories,
+    take_status,
+)
+from aggregator.client.shown import SHOWN, leave_out_shown, take_names
+from aggregator.reporters.exec.listener import DeploymentListener
+from aggregator.reporters.exec.relay import ERRORS, OUTPUT, Relay, print_line
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Container, Mapping, Sequence
+    from types import FrameType
+
+    from aggregator.reporters.exec.main_process import MainProcess
+    from aggregator.reporters.private_node.process import PrivateNode
+
+NOT_FOUND, NOT_RUNNABLE = 127, 126  # exit statuses, as in shells
+UNIT_VARIABLES = ("INVOCATION_ID", "SYSTEMD_EXEC_PID", "LISTEN_PID", "WATCHDOG_PID")
+
+# Somebody stopped the command, or nobody read its output.
+STOPS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGPIPE)
+LEFT_TO_COMMAND = (signal.SIGINT, signal.SIGQUIT)
+PASSED_ON = (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
+
+
+def run(
+    arguments: Sequence[str],
+    *,
+    service: str | None = None,
+    severity: str | None = None,
+    schedule: Mapping[str, str] | None = None,
+    silence: str | None = None,
+) -> int:
+    """Run a command and return its exit status, or 128 + the number of the signal that ended it. For the main thread.
+
+    A failure is reported with the last lines of standard error. The node finds stack traces in them. An exception means
+    that the command was not started, but can still be run in another way.
+
+    The main process of a systemd unit does not return after a signal: it ends by the same one.
+
+    `schedule` has the options of a scheduled job (see `check_in`). Then the node hears of each run, however it ends.
+    `silence` is a duration. If the command prints nothing for that long, a hang is reported.
+    """
+    node = _start_private_node()
+    ended_at = None
+    try:
+        command = _Command(arguments, service, is_scheduled=bool(schedule))
+        command.run(silence)
+        ended_at = time.monotonic()
+        command.report(severity)
+        if schedule:
+            command.check_in(schedule)
+    finally:
+        if node:
+            _hand_over_reports()
+            node.stop(ended_at or time.monotonic())
+    if command.own_status < 0:
+        from aggregator.reporters.exec.main_process import end_by_signal
+
+        _hand_over_reports()  # A signal skips `atexit`.
+        end_by_signal(-command.own_status)
+    return as_exit_status(command.status)
+
+
+class _Command:
+    """One run of a command. Call `run` first. The other methods raise nothing, because the exit status matters more."""
+
+    def __init__(self, arguments: Sequence[str], service: str | None, *, is_scheduled: bool) -> None:
+        self.status = 0  # A negative status is the signal that ended the command.
+        self._arguments, self._name, self._service = arguments, arguments[0], service
+        self._relay = Relay()
+        self._unit = _find_unit()
+        self._problem = ""  # This is a reason that the command cannot give itself.
+        self._seconds = 0.0
+        self._earlier_kills = count_memory_kills()
+        self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
+        # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
+        self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
+        self._relay.listener = self._listener
+        # A program that reports its own failure creates this file. Nobody can guess the name.
+        reported = f"{_choose_mark_directory()}/aggregator-{os.urandom(16).hex()}"
+        self._variables = {
+            REPORTED: reported,
+            SHOWN: f"{reported}-shown",
+            EXEC_VARIABLE: self._listener.token,
+            # So Python prints its frames at a segfault. An empty value turns that off.
+            "PYTHONFAULTHANDLER": os.environ.get("PYTHONFAULTHANDLER", "1"),
+        }
+
+    @property
+    def own_status(self) -> int:
+        """How this process must end. systemd would take SIGPIPE for a clean stop, and not restart the service."""
+        keeps_signal = self._unit and self.status != -signal.SIGPIPE
+        return self.status if keeps_signal else as_exit_status(self.status)
+
+    def run(self, silence: str | None) -> None:
+        arguments, relay, variables = self._arguments, self._relay, self._variables
+        started = time.monotonic()
+        if silence is not None:
+            from aggregator.reporters.exec.silence import watch_silence
+
+            watch_silence(
+                silence, arguments, self._service, relay, print_line, self._listener.read_names
+            )
+            variables["PYTHONUNBUFFERED"] = "1"  # Otherwise Python holds back what it prints to a pipe.
+        try:
+            self.status = _run(
+                arguments, relay, variables, self._unit, self._terminations, self._on_start
+            )
+        except OSError as error:
+            if error.filename is None:  # no descriptor, process or memory left
+                raise
+            print_line(f"{self._name}: {error.strerror}")
+            self._problem = f"{os.path.basename(self._name)}: {_explain_start(self._name, error)}"
+            self.status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
+        finally:
+            self._listener.close()
+        if relay.write_error:  # the command may believe that all was written
+            self._problem = f"cannot write standard output: {relay.write_error}"
+            print_line(self._problem)
+            self.status = 1 if self.status in (0, -signal.SIGPIPE) else self.status
+        self._seconds = time.monotonic() - started
+        if as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
+            self._terminations.append(time.time())
+
+    def _on_start(self, pid: int) -> None:
+        self._listener.announce_command(self._service, pid)
+
+    def report(self, severity: str | None) -> None:
+        """Report how the command has ended, if it has failed."""
+        is_reported = take_status(self._variables[REPORTED]) == as_exit_status(self.status)
+        shown = take_names(self._variables[SHOWN])
+        is_stopped = _was_stopped(self.status, self._unit)
+        if not self.status or (is_stopped and not (self._terminations and _may_be_slurm(self._relay))):
+            return
+        try:
+            if is_reported:
+                from aggregator.client.reported import mark_reported
+
+                mark_reported(self.own_status)  # another `aggregator exec` may have started this one
+            else:
+                self._report_failure(severity, shown, is_stopped)
+        except Exception as error:
+            print_line(f"could not report how {self._name} ended: {type(error).__name__}: {error}")
+
+    def _report_failure(self, severity: str | None, shown: Container[str], is_stopped: bool) -> None:
+        from aggregator.output.slurm import KILLS
+        from aggregator.reporters.exec.slurm_job import find_end
+        from aggregator.reporters.job import Job, read_outputs, report_job
+
+        errors, output = self._relay.tails[ERRORS].lines(), self._relay.tails[OUTPUT].lines()
+        failure = read_outputs(errors, output, self._relay.is_mixed)
+        if problem := self._problem:
+            failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
+        ran_out_of_memory = count_memory_kills() > self._earlier_kills
+        job = Job(self._arguments, self.status, self._seconds, ran_out_of_memory, [*output, *errors])
+        job = job._replace(learned=self._listener.read_names())
+        end = find_end(job, failure, min(self._terminations, default=None))
+        if end in KILLS:
+            report_job(job._replace(kill=end), failure, self._service, severity, self.own_status)
+        elif not end and not is_stopped:
+            rest = leave_out_shown(failure, shown, self.status)
+            report_job(
+                job, rest or failure, self._service, severity, self.own_status, is_counted=not rest
+            )
+
+    def check_in(self, schedule: Mapping[str, str]) -> None:
+        try:
+            from aggregator.reporters.exec.check_in import check_in
+
+            if line := check_in(self._arguments, self._service, schedule, self.status, self._seconds):
+                print_line(line)
+        except Exception as error:
+            print_line(f"could not report that {self._name} ran: {type(error).__name__}: {error}")
+
+
+def _start_private_node() -> PrivateNode | None:
+    if "AGGREGATOR_INVITATION" not in os.environ:
+        return None
+    from aggregator.reporters.private_node.process import start_private_node
+
+    return start_private_node()
+
+
+def _hand_over_reports() -> None:
+    if api := sys.modules.get("aggregator.client.api"):
+        api.uninstall()
+
+
+def _choose_mark_directory() -> str:
+    """Return where a program can note that it has reported its failure. Without that note, the failure counts twice."""
+    directories = list_temporary_directories()
+    if os.environ.get("SLURM_JOB_NUM_NODES", "1") != "1":
+        from aggregator.client.private_node.directory import is_private_socket
+        from aggregator.client.settings import SYSTEM_SPOOL, Settings, spool_directory
+
+        # Other hosts may share the spool. With a private node, perhaps nobody reads it, so `exec` must report.
+        settings = Settings()
+        if (
+            not is_private_socket(settings.socket)
+            and (spool := spool_directory(settings)) != SYSTEM_SPOOL
+        ):
+            with contextlib.suppress(OSError):
+                os.makedirs(spool, mode=0o700, exist_ok=True)
+                directories.insert(0, os.path.abspath(spool))
+    return next((each for each in directories if os.access(each, os.W_OK | os.X_OK)), directories[-1])
+
+
+def _find_unit() -> MainProcess | None:
+    if not any(name in os.environ for name in UNIT_VARIABLES):
+        return None
+    from aggregator.reporters.exec.main_process import MainProcess, is_main_process
+
+    return MainProcess() if is_main_process() else None
+
+
+def _was_stopped(status: int, unit: MainProcess | None) -> bool:
+    """A command that handles a signal may exit with 128 + its number. Only systemd knows why it sent one."""
+    number = as_exit_status(status) - BY_SIGNAL
+    return -status in STOPS or number == signal.SIGINT or (unit is not None and number in unit.received)
+
+
+def _may_be_slurm(relay: Relay) -> bool:
+    """Slurm sends SIGTERM for a failure, too. This test spares other stops the time to load the parser."""
+    lines = (line for tail in relay.tails.values() for line in tail.lines())
+    marks = ("srun: ", "slurm", " CANCELLED AT ")
+    return "SLURM_JOB_END_TIME" in os.environ or any(mark in line for line in lines for mark in marks)
+
+
+def _explain_start(name: str, error: OSError) -> str:
+    """Why a command cannot be started."""
+    if not isinstance(error, FileNotFoundError):
+        return error.strerror or "cannot be started"
+    return (
+        "the interpreter in its first line is missing" if os.path.exists(name) else "command not found"
+    )
+
+
+def _run(
+    arguments: Sequence[str],
+    relay: Relay,
+    variables: dict[str, str],
+    unit: MainProcess | None,
+    terminations: list[float],
+    on_start: Callable[[int], None],
+) -> int:
+    running: list[subprocess.Popen[bytes]] = []
+    early: list[int] = []
+    container = None
+    if os.getpid() == 1:
+        from aggregator.reporters.exec import container
+    passes_all = unit or (container and not container.has_terminal())
+
+    def note(number: int) -> None:
+        if number == signal.SIGTERM:
+            terminations.append(time.time())
+
+    def pass_on(number: int, _: FrameType | None) -> None:
+        note(number)
+        if unit:
+            unit.received.add(number)
+        if passes_all or number in PASSED_ON:
+            running[0].send_signal(number) if running else early.append(number)
+
+    # Before the command starts, because a supervisor may stop both at once.
+    for number in (*LEFT_TO_COMMAND, *PASSED_ON):
+        if signal.getsignal(number) is not signal.SIG_IGN:  # an ignored signal stays ignored for both
+            signal.signal(number, pass_on)
+    process = _start(arguments, relay, variables, unit)
+    running.append(process)
+    if container:
+        container.reap_orphans(process)
+    for number in early:
+        process.send_signal(number)
+    with unit.represent(process) if unit else _avoid_double_signals(process, note):
+        on_start(process.pid)
+        try:
+            relay.run(process)
+        except Exception as error:  # the command runs on
+            print_line(f"lost the output of {arguments[0]}: {type(error).__name__}: {error}")
+        return process.wait()
+
+
+def _avoid_double_signals(
+    process: subprocess.Popen[bytes], on_signal: Callable[[int], None]
+) -> contextlib.ExitStack:
+    """Slurm sends most signals to every process, and a second signal could interrupt a checkpoint."""
+    stack = contextlib.ExitStack()
+    if "SLURM_JOB_ID" in os.environ:
+        with contextlib.suppress(
+            Exception
+        ):  # Without a further process or thread, every signal is passed on.
+            from aggregator.reporters.exec.main_process import passing_signals
+
+            stack.enter_context(passing_signals(process, on_signal))
+    return stack
+
+
+def _start(
+    arguments: Sequence[str], relay: Relay, variables: dict[str, str], unit: MainProcess | None
+) -> subprocess.Popen[bytes]:
+    try:
+        # This is the command that the user gave, and no shell reads it.
+        return subprocess.Popen(  # noqa: S603
+            arguments,
+            stdout=relay.stdout,
+            stderr=relay.stderr,
+            bufsize=0,
+            close_fds=False,
+            env=None if unit else {**os.environ, **variables},
+            preexec_fn=(lambda: unit.prepare_command(variables)) if unit else None,
+        )
+    except OSError as error:
+        if error.errno != errno.ENOEXEC:
+            raise
+    import shutil
+
+    # Like shells, run a script without `#!` as a shell script.
+    script, *rest = arguments
+    return _start(["/bin/sh", shutil.which(script) or script, *rest], relay, variables, unit)

@@ -1,0 +1,1 @@
+"""`aggregator follow` reports the errors in a running log. Begin with `command`."""

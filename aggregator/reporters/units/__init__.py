@@ -1,0 +1,1 @@
+"""Reports the failed runs of systemd services. Begin with `watcher`."""

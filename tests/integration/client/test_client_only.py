@@ -81,7 +81,7 @@ def test_exec_runs_the_command_if_the_library_is_broken(installed: Path, tmp_pat
     assert done.stderr == "aggregator exec: could not report how sh ended: RuntimeError: broken\n"
 
     # Unlike the code that reports, the relay is imported before the command starts.
-    module.with_name("relay.py").write_text("raise RuntimeError('broken')\n")
+    (module.parents[1] / "reporters/exec/relay.py").write_text("raise RuntimeError('broken')\n")
     done = run(f"{installed}/bin/aggregator", "exec", "sh", "-c", "cat; exit 3", folder=tmp_path)
     assert (done.returncode, done.stdout) == (3, "given")
     assert (

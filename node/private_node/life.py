@@ -7,6 +7,7 @@ import select
 import socket
 import sys
 import time
+from importlib import import_module
 from pathlib import Path
 
 import structlog
@@ -16,9 +17,12 @@ from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET,
 from aggregator.cluster.invitation import BadToken
 from aggregator.cluster.light.trouble import BUSY
 from aggregator.reporters.exec.relay import print_line
+from aggregator.reporters.exec.time_zone import find_zone
 from aggregator.reporters.private_node.invitation import CannotStart
 from aggregator.reporters.private_node.leftovers import CHECK_IN, CHECK_SECONDS, ERROR, Leftovers
 from aggregator.reporters.private_node.process import DELIVERY_SECONDS
+from aggregator.schedules import check_schedule
+from aggregator.state.check_ins import CheckIn
 from node.clock import SystemClock, YieldToThreads
 from node.cluster import NetworkError, fleet_file
 from node.cluster.network.failures import CROWDED
@@ -47,6 +51,12 @@ def run_node(directory: Path, listener: socket.socket, leftovers: Leftovers) -> 
     # Standard error belongs to the job, so the node keeps no log.
     structlog.configure(processors=[], logger_factory=structlog.ReturnLoggerFactory())
     trio.run(_Node(directory, listener, leftovers).run, instruments=[YieldToThreads()])
+
+
+def _load_remaining_files() -> None:
+    """Load what a stack trace and a check-in need, because a deploy may delete our files while the job runs."""
+    import_module("aggregator.output.traces")
+    check_schedule(CheckIn("", "", "", "ok", 0, schedule="0 0 * * *", zone=find_zone()))
 
 
 class _Node:
@@ -154,6 +164,7 @@ class _Node:
                 await trio.lowlevel.wait_readable(self._listener)
 
     async def _serve(self) -> None:
+        _load_remaining_files()
         settings, clock, leftovers = self._load_settings(), self._clock, self._leftovers
         paths = places(settings.config, settings.environment)
         passed = {"ingest": adopt(self._listener.dup(), paths.ingest)}

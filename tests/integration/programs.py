@@ -8,6 +8,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 PATIENT = Path(__file__).parent / "patient"
+SEALED = Path(__file__).parent / "sealed"
 SECONDS = 120  # seconds until the test ends a program that hangs
 
 

@@ -25,11 +25,15 @@ _STANDARD_MODULES = (
 )
 
 
-def start_client(settings: Settings) -> Client:
+def load_library() -> None:
     for name in (*_PUBLIC_MODULES, *_STANDARD_MODULES):
         with contextlib.suppress(ImportError):  # A frozen program may omit a module that it never uses.
             import_module(name)
     choose_codec()
+
+
+def start_client(settings: Settings) -> Client:
+    load_library()
     client = Client(settings)
     client.hooks.hook_on_import("gunicorn.arbiter", Gunicorn(client).hook)
     return client

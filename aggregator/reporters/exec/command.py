@@ -3,7 +3,9 @@
 The command inherits standard input and all open descriptors. Its outputs go through this process (see `relay`).
 As the main process of a systemd unit, this process has further duties (see `main_process`).
 With an invitation, it runs a light node beside the command (see `private_node`).
-Most commands succeed, so the code that reports is imported only when there is something to report.
+
+Most commands succeed quickly, so the code that reports is not imported at the start. But a deploy may delete or replace
+our files under a command that runs for days, so a thread imports that code once the command has run for a while.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 from aggregator.client.cgroup import count_memory_kills
@@ -44,6 +47,7 @@ UNIT_VARIABLES = ("INVOCATION_ID", "SYSTEMD_EXEC_PID", "LISTEN_PID", "WATCHDOG_P
 STOPS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGPIPE)
 LEFT_TO_COMMAND = (signal.SIGINT, signal.SIGQUIT)
 PASSED_ON = (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
+LOAD_AFTER_SECONDS = 2.0
 
 
 def run(
@@ -100,6 +104,8 @@ class _Command:
         # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
         self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
         self._relay.listener = self._listener
+        self._loader = threading.Timer(LOAD_AFTER_SECONDS, _load_reporting)
+        self._loader.daemon = True
         # A program that reports its own failure creates this file. Nobody can guess the name.
         reported = f"{_choose_mark_directory()}/aggregator-{os.urandom(16).hex()}"
         self._variables = {
@@ -137,6 +143,7 @@ class _Command:
             self._problem = f"{os.path.basename(self._name)}: {_explain_start(self._name, error)}"
             self.status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
         finally:
+            self._loader.cancel()
             self._listener.close()
         if relay.write_error:  # the command may believe that all was written
             self._problem = f"cannot write standard output: {relay.write_error}"
@@ -148,6 +155,16 @@ class _Command:
 
     def _on_start(self, pid: int) -> None:
         self._listener.announce_command(self._service, pid)
+        # The thread inherits this mask. A signal that it received would not wake the main thread.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, (*LEFT_TO_COMMAND, *PASSED_ON, signal.SIGCHLD))
+        with contextlib.suppress(RuntimeError):  # The limit on threads is reached.
+            self._loader.start()
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+    def _wait_for_loader(self) -> None:
+        """Two threads that import the same package at once can fail with a deadlock."""
+        if self._loader.is_alive():
+            self._loader.join()
 
     def report(self, severity: str | None) -> None:
         """Report how the command has ended, if it has failed."""
@@ -156,6 +173,7 @@ class _Command:
         is_stopped = _was_stopped(self.status, self._unit)
         if not self.status or (is_stopped and not (self._terminations and _may_be_slurm(self._relay))):
             return
+        self._wait_for_loader()
         try:
             if is_reported:
                 from aggregator.client.reported import mark_reported
@@ -188,6 +206,7 @@ class _Command:
             )
 
     def check_in(self, schedule: Mapping[str, str]) -> None:
+        self._wait_for_loader()
         try:
             from aggregator.reporters.exec.check_in import check_in
 
@@ -195,6 +214,21 @@ class _Command:
                 print_line(line)
         except Exception as error:
             print_line(f"could not report that {self._name} ran: {type(error).__name__}: {error}")
+
+
+def _load_reporting() -> None:
+    """Import all that a failure, a hang or a check-in needs. If that fails, the report tries again and says why."""
+    with contextlib.suppress(Exception):
+        from importlib import import_module
+
+        from aggregator.client.hosts.startup import load_library
+
+        load_library()
+        for name in ("job", "exec.slurm_job", "exec.check_in", "exec.main_process"):
+            import_module(f"aggregator.reporters.{name}")
+        import_module(
+            "ctypes"
+        )  # `end_by_signal` uses it. It comes last, because a small Python may lack it.
 
 
 def _start_private_node() -> PrivateNode | None:

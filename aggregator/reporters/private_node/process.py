@@ -106,17 +106,24 @@ class PrivateNode:
         )
 
     def _deliver(self, ended_at: float) -> None:
-        if self._process.poll() is not None:  # The node was killed, but its errors are on disk.
-            self._kill()
-            with _reserve_standard_streams():
-                self._process = self._spawn()
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            deadline = str(ended_at + DELIVERY_SECONDS).encode()
-            self._process.communicate(deadline, ended_at + KILL_SECONDS - time.monotonic())
+        if self._process.poll() is None or self._restart():
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                deadline = str(ended_at + DELIVERY_SECONDS).encode()
+                self._process.communicate(deadline, ended_at + KILL_SECONDS - time.monotonic())
         self._kill()
         if os.path.exists(os.path.join(self._directory, SOCKET)):  # A node that finishes removes it.
-            print_line("this job's node did not finish in time, so errors may be undelivered")
+            print_line("this job's node did not finish, so errors may be undelivered")
             Leftovers(self._directory, self._listener).finish()
+
+    def _restart(self) -> bool:
+        """The node was killed, but its errors are on disk. Return False if it cannot start, as after a deploy."""
+        self._kill()
+        if not os.path.exists(__file__):
+            return False
+        with contextlib.suppress(OSError), _reserve_standard_streams():
+            self._process = self._spawn()
+            return True
+        return False
 
     def _spawn(self) -> subprocess.Popen[bytes]:
         descriptor = self._listener.fileno()

@@ -14,6 +14,7 @@ import traceback
 from pathlib import Path
 
 from aggregator.client import api
+from aggregator.client.hosts.startup import load_library
 from aggregator.reporters.cursor import Cursor
 from aggregator.reporters.units.choice import find_enabled_since, find_unit_folder
 from aggregator.reporters.units.failed_unit import Ending
@@ -86,6 +87,7 @@ class UnitWatcher:
 
 
 def main() -> None:
+    load_library()  # An upgrade may replace our files before the first failure.
     user = "--user" in sys.argv
     cursor = Cursor(os.path.join(os.environ["STATE_DIRECTORY"], "cursor"))
     watcher = UnitWatcher(Manager(user), find_unit_folder(user, os.environ), cursor)

@@ -14,6 +14,7 @@ import pytest
 from tests.fleet.harness import PATIENCE, ROOT
 from tests.fleet.light_extra import make_light_environment
 from tests.fleet.machines import Machine, wait_for
+from tests.integration.programs import SEALED
 from tests.releases import unpack_release
 
 pytestmark = pytest.mark.long
@@ -149,6 +150,21 @@ def test_errors_arrive_if_the_node_is_killed(worker, full):
     os.kill(find_children(job)[0], signal.SIGKILL)
     assert worker.finish(job) == (1, "", [])
     wait_for(lambda: count(full, "no plums") == 1)
+
+
+def test_node_that_has_joined_needs_no_further_file(worker, full):
+    deployed = worker.home / "deployed"
+    trace = 'Traceback (most recent call last):\n  File "/srv/a.py", line 1, in f\nOSError: no leeks'
+    script = f"{UNTIL_JOINED}; read line; echo '{trace}' >&2; exit 1"
+    variables = {"PYTHONPATH": SEALED, "DEPLOYED": deployed, "TZ": "Europe/Berlin"}
+    job = worker.start(script, "--schedule", "0 3 * * *", "--name", "weeding", **variables)
+    assert job.stdout.readline() == "joined\n"
+    # The thread that loads the code of `exec` ends when it is done.
+    wait_for(lambda: len(os.listdir(f"/proc/{job.pid}/task")) == 1)
+    deployed.touch()
+    assert worker.finish(job) == (1, "", [])
+    assert deployed.read_text() == ""
+    wait_for(lambda: count(full, "no leeks") == 1 and "weeding" in full.run("jobs"))
 
 
 def test_invitation_in_a_file_also_serves_a_job_that_this_job_submits(worker, full):

@@ -5,6 +5,9 @@ node may start or restart at any time. The processes of an account share a file 
 
 The file is `UID-HASH.run`. It contains the boot id, service, environment and release, each followed by NUL. A process
 that finds the file unlocked sets its modification time, which is the start of the run.
+
+A memory mapping keeps the lock, because daemons close all descriptors (see `mapping`). On an overlay file system, as in
+a container, the mapping refers to the file in the layer below and keeps no lock. There, a descriptor stays open.
 """
 
 import contextlib
@@ -13,6 +16,7 @@ import os
 import struct
 import time
 from binascii import crc32
+from io import FileIO
 from itertools import islice
 
 from aggregator import limits
@@ -29,7 +33,7 @@ KEPT_FILES = 128  # An account with more files removes old ones, because older n
 _DAY = 86_400
 READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 _WRITE_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
-_FLOCK = struct.Struct("hhqqi4x")  # The first field of `struct flock` is the kind of lock.
+_FLOCK = struct.Struct("hhqqi4x")  # `struct flock` has the kind of lock, whence, start, length and pid.
 _WITHOUT_JOINERS = str.maketrans("", "", "-_.")
 
 
@@ -37,7 +41,7 @@ class RunLock:
     """Holds at most one announcement. Its methods raise nothing."""
 
     def __init__(self) -> None:
-        self._mappings: dict[str, int] = {}  # It maps the path of the file to the address.
+        self._holds: dict[str, _Hold] = {}  # The key is the path of the file.
 
     def announce(self, settings: Settings) -> None:
         """Replace the announcement. If the names are the same, the run continues."""
@@ -47,20 +51,57 @@ class RunLock:
                 content = _describe_program(settings)
                 name = f"{os.geteuid()}-{crc32(content):08x}{RUN_SUFFIX}"
                 path = os.path.abspath(os.path.join(spool_directory(settings), name))
-                if path not in self._mappings:
-                    self._mappings[path] = _hold_file(path, content)
+                if path not in self._holds or self._holds[path].is_lost():
+                    self._holds[path] = _hold_file(path, content)
                     _remove_old_files(os.path.dirname(path))
-        for former in self._mappings.keys() - {path}:
+        for former in self._holds.keys() - {path}:
             self._release_file(former)
             remove_unless_locked(former)  # The program has only corrected its names, and has not ended.
 
     def release(self) -> None:
-        for path in list(self._mappings):
+        for path in list(self._holds):
             self._release_file(path)
 
     def _release_file(self, path: str) -> None:
-        if address := self._mappings.pop(path, 0):  # Another thread may have been faster.
-            unmap_file(address)
+        if hold := self._holds.pop(path, None):  # Another thread may have been faster.
+            hold.release()
+
+
+class _Mapping:
+    """Keeps a file locked through a memory mapping. The caller may close `fd`. Raises `OSError`."""
+
+    def __init__(self, fd: int) -> None:
+        self._address = map_file(fd)
+
+    def is_lost(self) -> bool:
+        return False
+
+    def release(self) -> None:
+        unmap_file(self._address)
+
+
+class _Descriptor:
+    """Keeps a file locked through a copy of `fd`, which the program may close and reuse. Raises `OSError`."""
+
+    def __init__(self, fd: int, position: int) -> None:
+        # Another file may get the same inode number once this one is deleted, so the position identifies it too.
+        self._file, self._position = os.fstat(fd), os.lseek(fd, position, os.SEEK_SET)
+        # The copy must not take the number of a standard stream that is closed.
+        self._fd = fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
+
+    def is_lost(self) -> bool:
+        with contextlib.suppress(OSError):
+            if os.path.samestat(os.fstat(self._fd), self._file):
+                return os.lseek(self._fd, 0, os.SEEK_CUR) != self._position
+        return True
+
+    def release(self) -> None:
+        if not self.is_lost():
+            with contextlib.suppress(OSError):
+                os.close(self._fd)
+
+
+_Hold = _Mapping | _Descriptor
 
 
 def read_boot() -> str:
@@ -72,7 +113,11 @@ def read_boot() -> str:
 
 def is_locked(fd: int) -> bool:
     """This takes no lock, so it never hinders a program that is starting."""
-    found = fcntl.fcntl(fd, fcntl.F_OFD_GETLK, _FLOCK.pack(fcntl.F_WRLCK, 0, 0, 0, 0))
+    return _has_lock(fd, start=0, length=0)  # This range is the whole file.
+
+
+def _has_lock(fd: int, start: int, length: int) -> bool:
+    found = fcntl.fcntl(fd, fcntl.F_OFD_GETLK, _FLOCK.pack(fcntl.F_WRLCK, 0, start, length, 0))
     return _FLOCK.unpack(found)[0] != fcntl.F_UNLCK
 
 
@@ -112,16 +157,34 @@ def _redact_name(name: str) -> str:
     return redact_text(name)
 
 
-def _hold_file(path: str, content: bytes) -> int:
-    """Lock the file, and return the address of its mapping. Raises `OSError`."""
+def _hold_file(path: str, content: bytes) -> _Hold:
+    """Lock the file for as long as the process lives. Raises `OSError`."""
     _create_directory(os.path.dirname(path))
+    # Each process locks a byte of its own, so that it can tell its lock from the locks of other processes.
+    byte = int.from_bytes(os.urandom(4)) >> 1
+    with _open_locked(path, content, byte) as file:
+        mapping = _Mapping(file.fileno())
+    if _is_byte_locked(path, byte):
+        return mapping
+    mapping.release()
+    with _open_locked(path, content, byte) as file:
+        return _Descriptor(file.fileno(), byte)
+
+
+def _is_byte_locked(path: str, byte: int) -> bool:
+    with contextlib.suppress(OSError), FileIO(os.open(path, READ_FLAGS)) as file:
+        return _has_lock(file.fileno(), byte, length=1)
+    return False
+
+
+def _open_locked(path: str, content: bytes, byte: int) -> FileIO:
     try:
-        return _lock_and_map(path, content)
+        return _try_open_locked(path, content, byte)
     except FileNotFoundError:  # See `remove_unless_locked`.
-        return _lock_and_map(path, content)
+        return _try_open_locked(path, content, byte)
 
 
-def _lock_and_map(path: str, content: bytes) -> int:
+def _try_open_locked(path: str, content: bytes, byte: int) -> FileIO:
     fd = os.open(path, _WRITE_FLAGS, 0o600)
     try:
         status = os.fstat(fd)
@@ -132,13 +195,14 @@ def _lock_and_map(path: str, content: bytes) -> int:
             os.pwrite(fd, content, 0)
             now = time.time()  # The clock of a file server may differ from this machine's.
             os.utime(fd, (now, now))
-        fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _FLOCK.pack(fcntl.F_RDLCK, 0, 0, 0, 0))
+        fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _FLOCK.pack(fcntl.F_RDLCK, 0, byte, 1, 0))
         lock_file(fd, fcntl.LOCK_SH)  # systemd-tmpfiles spares an old file only for this kind of lock.
         if not os.path.samestat(status, os.lstat(path)):
             raise FileNotFoundError("another file has replaced it")
-        return map_file(fd)
-    finally:
+        return FileIO(fd)
+    except BaseException:
         os.close(fd)
+        raise
 
 
 def _create_directory(directory: str) -> None:

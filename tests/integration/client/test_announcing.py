@@ -8,6 +8,7 @@ import pytest
 from tests.fleet.machines import wait_for
 from tests.integration.client.announcements import list_programs, list_running
 from tests.integration.programs import SECONDS, environment, run, start
+from tests.needs import needs_sandbox
 
 SHOP = ("shop", "production", "1.4.2")
 INSTALL = """
@@ -29,6 +30,20 @@ uninstall()
 for file in files:
     file.write(b"still open")
 pause()
+"""
+OVERLAY = (
+    "mkdir d; mount -t tmpfs disk d; mkdir d/image d/layer d/work; "
+    "mount -t overlay overlay -o lowerdir=d/image,upperdir=d/layer,workdir=d/work"
+)
+PROBES = """
+import glob, os, subprocess, sys
+from aggregator.client.api import install, uninstall
+from aggregator.client.deployment.run_file import is_locked
+def is_running():
+    with open(glob.glob("spool/*.run")[0]) as file:
+        return is_locked(file.fileno())
+def list_kept():
+    return [fd for fd in range(64) if os.path.realpath(f"/proc/self/fd/{fd}").endswith(".run")]
 """
 
 
@@ -79,6 +94,64 @@ def test_second_install_replaces_the_names_but_a_child_cannot_end_the_run(tmp_pa
         assert list_running(tmp_path) == [SHOP]
         resume(process)
         assert list_running(tmp_path) == [("program", "", "")]
+
+
+def run_on_mount(folder, code, mount=OVERLAY):
+    """The mount exists only in the program's namespace, so the program checks the announcements itself."""
+    script = f'mkdir spool; {mount} spool; exec "$@"'
+    command = "unshare", "-rm", "sh", "-ec", script, "-", sys.executable, "-c", PROBES + code
+    done = subprocess.run(command, cwd=folder, env=environment(folder), capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+
+
+@needs_sandbox
+def test_program_on_an_overlay_runs_until_its_last_process_ends(tmp_path):
+    code = """
+os.close(0)
+install("shop", "1.4.2", "production")
+(kept,) = list_kept()
+assert kept > 2 and not os.get_inheritable(kept) and is_running()
+other = subprocess.Popen([sys.executable, "-c", OTHER], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+other.stdout.readline()
+uninstall()
+assert not list_kept() and is_running()
+other.communicate(b"\\n")
+assert not is_running()
+"""
+    run_on_mount(tmp_path, f"OTHER = {INSTALL + 'pause()'!r}" + code)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("reused", ["os.devnull", "glob.glob('spool/*.run')[0]"])
+@needs_sandbox
+def test_descriptor_whose_number_the_program_has_reused_stays_open(tmp_path, reused):
+    code = f"""
+install("shop")
+(kept,) = list_kept()
+os.dup2(os.open({reused}, os.O_RDONLY), kept)
+uninstall()
+os.fstat(kept)
+"""
+    run_on_mount(tmp_path, code)
+
+
+@pytest.mark.long
+@needs_sandbox
+def test_daemon_on_an_overlay_runs_again_after_another_install(tmp_path):
+    code = """
+install("shop")
+os.closerange(3, 256)
+install("shop")
+assert is_running()
+"""
+    run_on_mount(tmp_path, code)
+
+
+@pytest.mark.long
+@needs_sandbox
+def test_program_on_an_ordinary_file_system_keeps_no_descriptor(tmp_path):
+    code = "install('shop')\nassert is_running() and not list_kept()"
+    run_on_mount(tmp_path, code, "mount -t tmpfs disk")
 
 
 @pytest.mark.long

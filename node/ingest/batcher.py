@@ -11,7 +11,7 @@ import math
 import os
 import re
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -165,6 +165,7 @@ class Batcher:
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
         self.is_failing = False  # the last commit has failed
+        self._unstored_without_session = 0  # Nobody sends these records again.
         self._now = 0.0
         self._day = 0
         self._counts = counts
@@ -418,6 +419,12 @@ class Batcher:
         if count > 0:
             self.losses.add(service, DROPPED, min(count, limits.COUNT), self._now)
 
+    def count_unstored(self, spooled: Container[bytes]) -> int:
+        """Count the records whose commit has failed, unless they were stored later or their session is `spooled`."""
+        unstored = self.sessions.unstored.items()
+        numbered = sum(len(numbers) for session, numbers in unstored if session not in spooled)
+        return numbered + self._unstored_without_session
+
     async def wait_room(self) -> None:
         """Return when the growing batch has room."""
         while self.batch.room <= 0:
@@ -528,7 +535,10 @@ class Batcher:
         self.is_failing = True
         self.faults.on_batch_refused(error)
         self._forget_errors()  # they name samples that are lost
-        for session in (*batch.sessions, *grown.sessions):
+        sessions = {*batch.sessions, *grown.sessions}
+        numbered = sum(session.next - session.settled for session in sessions)
+        self._unstored_without_session += max(0, batch.records + grown.records - numbered)
+        for session in sessions:
             self.sessions.take_back(session)
         for client in {**batch.replies, **grown.replies}:
             client.on_failure("storage")

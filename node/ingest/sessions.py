@@ -15,6 +15,8 @@ import trio
 from node.store import Store, StoreError
 from node.store.store import find_sessions
 
+MOST_UNSTORED = 1_024  # The unstored records of further sessions are not counted.
+
 
 @dataclass(slots=True, eq=False)
 class Session:
@@ -29,6 +31,8 @@ class Sessions:
     """All sessions that are in use."""
 
     def __init__(self, store: Store) -> None:
+        # By session: the numbers of the records whose commit has failed, and that are still not on disk.
+        self.unstored: dict[bytes, range] = {}
         self._store = store
         self._open: dict[bytes, Session] = {}
         self._lock = trio.Lock()  # else one call could read a session while another one continues it
@@ -63,12 +67,21 @@ class Sessions:
     def settle(self, session: Session, following: int) -> None:
         """Everything lower than `following` is on disk."""
         session.settled = max(following, session.settled)
+        if session.id in self.unstored:
+            self._note_unstored(session, session.settled)
         self._forget_unused(session)
 
     def take_back(self, session: Session) -> None:
         """Forget the records that were taken and are not on disk, because their commit failed."""
+        self._note_unstored(session, session.next)
         session.next = session.settled
         self._forget_unused(session)
+
+    def _note_unstored(self, session: Session, following: int) -> None:
+        earlier = self.unstored.pop(session.id, range(0))
+        numbers = range(session.settled, max(following, earlier.stop))
+        if numbers and len(self.unstored) < MOST_UNSTORED:
+            self.unstored[session.id] = numbers
 
     def _forget_unused(self, session: Session) -> None:
         is_unused = not session.clients and session.next == session.settled

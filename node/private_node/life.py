@@ -21,6 +21,7 @@ from aggregator.reporters.exec.time_zone import find_zone
 from aggregator.reporters.private_node.invitation import CannotStart
 from aggregator.reporters.private_node.leftovers import CHECK_IN, CHECK_SECONDS, ERROR, Leftovers
 from aggregator.reporters.private_node.process import DELIVERY_SECONDS
+from aggregator.reporters.private_node.reserve import DiskReserve
 from aggregator.schedules import check_schedule
 from aggregator.state.check_ins import CheckIn
 from node.clock import SystemClock, YieldToThreads
@@ -31,6 +32,7 @@ from node.config import load, places
 from node.config.live import LiveSettings
 from node.identity import IdentityError
 from node.ingest.sockets import adopt
+from node.roles.common import Running
 from node.roles.light import run_role
 from node.store import open_store
 from node.store.delivery import count_undelivered, read_check_ins
@@ -170,6 +172,7 @@ class _Node:
         passed = {"ingest": adopt(self._listener.dup(), paths.ingest)}
         node = None
         async with open_store(paths.directory, clock.now) as store:
+            store.on_trouble(DiskReserve(str(self._directory)).release)
             (self._directory / IN_USE).touch()
             with self._serving:
                 async with run_role(
@@ -184,6 +187,18 @@ class _Node:
                 leftovers.lost[ERROR] = await store.read(lambda db: count_undelivered(db, peer))
                 leftovers.lost[CHECK_IN] = len(await store.read(read_check_ins))
                 leftovers.reason = node.explain_undelivered()
+                self._note_unstored(node)
+
+    def _note_unstored(self, node: Running) -> None:
+        leftovers = self._leftovers
+        if unstored := node.count_unstored(leftovers.list_sessions()):
+            reasons = [leftovers.reason] if leftovers.lost.total() else []
+            reasons.append(
+                f"this job's node could not write to {self._directory.parent}. "
+                "If that disk was full, set TMPDIR to a directory on another disk"
+            )
+            leftovers.lost[ERROR] += unstored
+            leftovers.reason = "; ".join(reasons)
 
     def _load_settings(self) -> LiveSettings:
         environment = {

@@ -1,6 +1,6 @@
 """The parts that full and light nodes share."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import NamedTuple, Protocol
 
 import trio
@@ -37,6 +37,7 @@ class Running(NamedTuple):
     reloader: Reloader
     summary_line: Callable[[], str]
     explain_undelivered: Callable[[], str] = str  # A light node says why errors have stayed behind.
+    count_unstored: Callable[[Container[bytes]], int] = lambda _: 0  # See `Batcher.count_unstored`.
 
 
 async def open_machine(

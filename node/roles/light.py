@@ -85,6 +85,7 @@ async def run_role(
             state,
             state.summary_line,
             sender.explain_undelivered if sender else str,
+            ingest.batcher.count_unstored,
         )
         await sentry.backlog.drain()
         deadline = await stop_listening(nursery, ingest, leaving)

@@ -74,6 +74,8 @@ def run(
         command = _Command(arguments, service, is_scheduled=bool(schedule))
         command.run(silence)
         ended_at = time.monotonic()
+        if node:
+            node.reserve.release()
         command.report(severity)
         if schedule:
             command.check_in(schedule)

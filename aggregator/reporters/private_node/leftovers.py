@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import io
 import os
+import re
 import socket
 from collections import Counter
 
@@ -15,6 +16,7 @@ from aggregator.reporters.private_node.waiting import read_messages, spool_conne
 
 ERROR, CHECK_IN = "error", "check-in"
 CHECK_SECONDS = 2.0  # Without a new client, `take_reports` is due at this interval.
+_SESSION = re.compile("[0-9a-f]{32}")
 
 
 class Leftovers:
@@ -45,6 +47,11 @@ class Leftovers:
 
     def has_reports(self) -> bool:
         return bool(list_reports(self._private_spool))
+
+    def list_sessions(self) -> set[bytes]:
+        """Return the sessions that have a file in the private spool. `finish` counts their reports."""
+        names = (name.partition(".")[0] for name in list_reports(self._private_spool))
+        return {bytes.fromhex(name) for name in names if _SESSION.fullmatch(name)}
 
     def finish(self) -> None:
         """Move everything, and print one line if anything is undelivered."""

@@ -27,6 +27,7 @@ from aggregator.reporters.exec.relay import ERRORS, print_line
 from aggregator.reporters.private_node.extra import has_light_extra
 from aggregator.reporters.private_node.invitation import CannotStart, load_invitation, take_variable
 from aggregator.reporters.private_node.leftovers import Leftovers, list_reports
+from aggregator.reporters.private_node.reserve import DiskReserve
 
 # Both limits count from the end of the command. They leave `exec` time to end within 15 seconds.
 DELIVERY_SECONDS = 12.5
@@ -78,6 +79,7 @@ class PrivateNode:
     def __init__(self, invitation: bytes) -> None:
         self._environment = dict(os.environ)
         self._directory, self._listener = _make_directory(invitation)
+        self.reserve = DiskReserve(self._directory)  # Release it before reporting how the command ended.
         try:
             self._process = self._spawn()
         except OSError:
@@ -152,6 +154,7 @@ class PrivateNode:
             self._process.kill()
 
     def _remove(self) -> None:
+        self.reserve.release()
         self._listener.close()
         shutil.rmtree(self._directory, ignore_errors=True)
 

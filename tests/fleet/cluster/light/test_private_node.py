@@ -167,6 +167,34 @@ def test_node_that_has_joined_needs_no_further_file(worker, full):
     wait_for(lambda: count(full, "no leeks") == 1 and "weeding" in full.run("jobs"))
 
 
+FILL_DISK = "cat /dev/zero >>$TMPDIR/checkpoint 2>&-"
+ON_SMALL_DISK = ("unshare", "-rm", "sh", "-c", 'mount -t tmpfs -o size=16m disk $TMPDIR; exec "$@"', "-")
+# The first report fails, and makes the node release its reserve. The job then takes that space, too.
+TAKE_RESERVE = f"{FILL_DISK}; aggregator report 'no room' 2>&-; {FILL_DISK}"
+
+
+def run_on_small_disk(worker, script):
+    variables = {"before": ON_SMALL_DISK, "AGGREGATOR_SPOOL": worker.temporary / "spool"}
+    return worker.run(f"{UNTIL_JOINED}; aggregator report 'began'; {script}", **variables)
+
+
+@pytest.mark.parametrize("setup", ["pass", "import aggregator; aggregator.install()"])
+def test_crash_arrives_from_a_full_disk(worker, full, setup):
+    word = f"space {len(setup) * 'x'}"
+    status, _, lines = run_on_small_disk(worker, f"{FILL_DISK}; {crash(word, setup)}")
+    assert (status, lines) == (1, [])
+    wait_for(lambda: count(full, f"no {word} today") == 1)
+
+
+def test_last_line_counts_what_the_node_could_not_store(worker, full):
+    logs = "python -c 'import aggregator; aggregator.install(); aggregator.report(\"no pears\")'"
+    status, _, (line,) = run_on_small_disk(worker, f"{TAKE_RESERVE}; {logs}; {crash('beans', 'pass')}")
+    assert status == 1
+    assert "2 errors were not delivered, and are lost: this job's node could not write to" in line
+    wait_for(lambda: count(full, "no beans") == 1)
+    assert count(full, "no room") == count(full, "no pears") == 0
+
+
 def test_invitation_in_a_file_also_serves_a_job_that_this_job_submits(worker, full):
     (worker.home / "fleet.txt").write_text(f"{full.invitation.strip()}\r\n", "utf-16")
     show = "printenv AGGREGATOR_SOCKET"

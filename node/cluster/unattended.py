@@ -17,6 +17,7 @@ import structlog
 import trio
 
 from aggregator.cluster.invitation import BadToken, Token
+from aggregator.cluster.light.trouble import add_other_addresses
 from aggregator.reason import Reason
 from node.clock import Clock, wait_beat
 from node.cluster import NetworkError, fleet_file
@@ -255,7 +256,8 @@ class Joiner:
         file, tested = await ask_fleet(token, node, before)
         if not any(each.answered for each in tested):
             why = tested[0].why if tested else "the invitation has no address"
-            raise NetworkError(f"no machine answers ({why})")
+            tried = [each.address for each in tested]
+            raise NetworkError(f"no machine answers ({add_other_addresses(why, tried)})")
         if not file.member.signature:
             raise NotAdmittedYet("the machines that answer have not caught up with their fleet yet")
         write_fleet(directory, token, file, self._clock.now())

@@ -15,7 +15,7 @@ import trio
 
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL
 from aggregator.cluster.invitation import BadToken
-from aggregator.cluster.light.trouble import BUSY
+from aggregator.cluster.light.trouble import BUSY, name_addresses
 from aggregator.reporters.exec.relay import print_line
 from aggregator.reporters.exec.time_zone import find_zone
 from aggregator.reporters.private_node.invitation import CannotStart
@@ -110,7 +110,8 @@ class _Node:
         if not token.light:
             raise BadToken("its invitation is for full nodes: make one with `aggregator invite --light`")
         self._leftovers.reason = (
-            "the node has not joined in time, so this host or the fleet is overloaded or cut off"
+            f"no full node has answered in time at {name_addresses(token.addresses)}, "
+            "so this host or the fleet is overloaded or cut off"
         )
         pause, warn_at = FIRST_PAUSE, trio.current_time() + WARN_SECONDS
         while True:

@@ -1,5 +1,6 @@
 """Why a light node cannot deliver, in words for its operator."""
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from aggregator.reason import Reason
@@ -9,6 +10,7 @@ JOIN_AGAIN = (
 )
 SET_CLOCK = "check the clocks of this machine and of the full nodes: timedatectl"
 UPGRADE = "run the same version on this machine and on the full nodes"
+NAMED_ADDRESSES = 8
 
 
 class CallTrouble(NamedTuple):
@@ -38,6 +40,20 @@ _REJECTIONS = {
         "wait; if this lasts, run `aggregator doctor` on a full node",
     ),
 }
+
+
+def name_addresses(addresses: Iterable[str]) -> str:
+    """List addresses for a message, without their peer ids."""
+    places = list(dict.fromkeys(each.partition("/p2p/")[0] for each in addresses))
+    more = f" and {len(places) - NAMED_ADDRESSES} more" if len(places) > NAMED_ADDRESSES else ""
+    return ", ".join(places[:NAMED_ADDRESSES]) + more
+
+
+def add_other_addresses(reason: str, addresses: Iterable[str]) -> str:
+    """Complete the reason why one address has failed with the other addresses that were tried."""
+    named = {word.rstrip(":,;").partition("/p2p/")[0] for word in reason.split()}
+    others = name_addresses(each for each in addresses if each.partition("/p2p/")[0] not in named)
+    return f"{reason}; also tried {others}" if others else reason
 
 
 def explain_silence(detail: str) -> CallTrouble:

@@ -16,6 +16,9 @@ from aggregator.reporters.private_node.waiting import read_messages, spool_conne
 
 ERROR, CHECK_IN = "error", "check-in"
 CHECK_SECONDS = 2.0  # Without a new client, `take_reports` is due at this interval.
+SPOOL_WARNING = (
+    "Errors in that directory arrive only if a permanent node reads it; later jobs do not deliver them"
+)
 _SESSION = re.compile("[0-9a-f]{32}")
 
 
@@ -62,7 +65,9 @@ class Leftovers:
         self._move_files(is_final=True)
         fates = {f"saved in {spool_directory(self._settings)}": self._spooled, "lost": self.lost}
         if parts := [_describe(counts, fate) for fate, counts in fates.items() if counts.total()]:
-            print_line("; ".join(parts) + (f": {self.reason}" if self.reason else ""))
+            reason = f": {self.reason}" if self.reason else ""
+            warning = f". {SPOOL_WARNING}" if self._spooled.total() else ""
+            print_line("; ".join(parts) + reason + warning)
 
     def _move_files(self, *, is_final: bool) -> None:
         # In this order, the earlier `.taken` file of a session comes before its `.spool` file.

@@ -26,7 +26,7 @@ from aggregator.client.settings import NO, Settings, read_word, socket_paths, sp
 from aggregator.reporters.exec.relay import ERRORS, print_line
 from aggregator.reporters.private_node.extra import has_light_extra
 from aggregator.reporters.private_node.invitation import CannotStart, load_invitation, take_variable
-from aggregator.reporters.private_node.leftovers import Leftovers, list_reports
+from aggregator.reporters.private_node.leftovers import SPOOL_WARNING, Leftovers, list_reports
 from aggregator.reporters.private_node.reserve import DiskReserve
 
 # Both limits count from the end of the command. They leave `exec` time to end within 15 seconds.
@@ -57,7 +57,8 @@ def start_private_node() -> PrivateNode | None:
     except (CannotStart, OSError) as error:
         problem = f"cannot start this job's node ({error})" if isinstance(error, OSError) else error
         spool = spool_directory(settings)
-        fate = f"go to {spool}" if settings.on_absent != "drop" and may_create(spool) else "are lost"
+        is_spooled = settings.on_absent != "drop" and may_create(spool)
+        fate = f"go to {spool}. {SPOOL_WARNING}" if is_spooled else "are lost"
         print_line(f"{problem}. The job runs, but its errors {fate}")
         return None
 

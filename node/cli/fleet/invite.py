@@ -30,6 +30,11 @@ UNCHECKED = (
     "This node is not running, so it cannot check the releases of the other machines.\n"
     "Older ones do not see the errors of light nodes.\n"
 )
+ONLY_PRIVATE = (
+    "All these addresses are private, so a rented machine outside your network\n"
+    "cannot reach them. For such a machine, invite again with a public address\n"
+    "(--address HOST:PORT) or a name (--dns NAME).\n"
+)
 
 
 class Invited(msgspec.Struct, frozen=True):
@@ -137,12 +142,13 @@ def invited_text(invited: Invited) -> str:
         if invited.light
         else ""
     )
+    warning = ONLY_PRIVATE if invited.light and all(map(_is_private, invited.addresses)) else ""
     print(
         f"This invitation is a secret, and is not shown again.\n{grants}\n"
         f"It is valid for {machines} until {invited.expires}.\n"
         "On the other machine, run `aggregator join`, and paste the invitation.\n"
         f"{for_jobs}Do not pass it as an argument.\n"
-        f"The other machine must be able to reach one of these addresses:\n{addresses}\n",
+        f"The other machine must be able to reach one of these addresses:\n{addresses}\n{warning}",
         file=sys.stderr,
     )
     return invited.token
@@ -245,3 +251,9 @@ def is_reachable(address: str, loopback: bool) -> bool:
     if ip.is_loopback:
         return loopback
     return not (ip.is_unspecified or ip.is_link_local or ip.is_multicast)
+
+
+def _is_private(address: str) -> bool:
+    """A name is taken to be public, because it may resolve differently elsewhere."""
+    kind, host = address.split("/")[1:3]
+    return host == "localhost" if kind.startswith("dns") else not ipaddress.ip_address(host).is_global

@@ -18,7 +18,12 @@ from aggregator.cluster.invitation import NetworkKey
 from aggregator.cluster.light.contacts import peer_in
 from aggregator.cluster.light.runs import RunOutbox
 from aggregator.cluster.light.schedule import CallResult
-from aggregator.cluster.light.trouble import NO_ADDRESS, CallTrouble, explain_silence
+from aggregator.cluster.light.trouble import (
+    NO_ADDRESS,
+    CallTrouble,
+    add_other_addresses,
+    explain_silence,
+)
 from aggregator.cluster.messages import BadAnswer
 from node.cluster import NetworkError
 from node.cluster.light.conversation import Conversation, Declined
@@ -127,7 +132,12 @@ class CallRound:
             self._note_contacts()
             is_interrupted = any(each.is_connected and not each.is_silent for each in self._routes)
             if self.result.has_failed and not self.trouble and not is_interrupted:
-                self.trouble = explain_silence(f"{addresses[0]}: timed out") if addresses else NO_ADDRESS
+                self.trouble = (
+                    self._explain_silence(f"{addresses[0]}: timed out") if addresses else NO_ADDRESS
+                )
+
+    def _explain_silence(self, reason: str) -> CallTrouble:
+        return explain_silence(add_other_addresses(reason, (each.address for each in self._routes)))
 
     def _list_attempts(self) -> list[Attempt]:
         self._declining = {each.peer for each in self._routes if each.result is CallResult.REJECTED}
@@ -155,7 +165,7 @@ class CallRound:
             route.result, reason = CallResult.UNREACHABLE, str(error)
             log.debug("could not call a full node", address=address, reason=reason)
             if self.result.has_failed and not self.trouble:
-                self.trouble = explain_silence(
+                self.trouble = self._explain_silence(
                     f"{address}: {reason}" if isinstance(error, BadAnswer) else reason
                 )
         except StoreError as error:

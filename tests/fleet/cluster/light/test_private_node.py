@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import subprocess
 import time
 import venv
@@ -11,6 +12,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from aggregator.reporters.private_node.leftovers import SPOOL_WARNING
 from tests.fleet.harness import PATIENCE, ROOT
 from tests.fleet.light_extra import make_light_environment
 from tests.fleet.machines import Machine, wait_for
@@ -131,8 +133,8 @@ def test_hang_arrives_and_node_outlives_the_signals_of_a_time_limit(worker, full
     node = find_children(job)[0]
     for number in (signal.SIGUSR1, signal.SIGINT, signal.SIGHUP, signal.SIGXCPU, signal.SIGTERM):
         os.kill(node, number)
-    (socket,) = worker.temporary.glob("*/control.sock")
-    assert "light node" in full.run("status", "--socket", str(socket))
+    (control,) = worker.temporary.glob("*/control.sock")
+    assert "light node" in full.run("status", "--socket", str(control))
     os.killpg(job.pid, signal.SIGTERM)
     assert worker.finish(job) == (143, "", [])
     wait_for(lambda: count(full, "time limit") == 1)
@@ -262,7 +264,7 @@ def test_errors_of_a_refused_job_reach_the_ordinary_spool(worker, full, kind):
     assert status == 1
     assert kind in refusal
     assert invitation[10:30] not in refusal
-    assert summary.endswith(f"1 error was not delivered, and is saved in {full.spool}")
+    assert summary.endswith(f"1 error was not delivered, and is saved in {full.spool}. {SPOOL_WARNING}")
     wait_for(lambda: count(full, f"{kind} tea") == 1)
 
 
@@ -274,6 +276,7 @@ def test_job_runs_without_an_invitation(worker, value, problem):
     status, _, (line,) = worker.run("exit 3", AGGREGATOR_INVITATION=value)
     assert (status, len(list(worker.spool.iterdir()))) == (3, 1)
     assert problem in line
+    assert line.endswith("only if a permanent node reads it; later jobs do not deliver them")
     assert "secret" not in line
 
 
@@ -307,11 +310,25 @@ def test_outage_of_a_fleet_of_an_earlier_release(worker, full, tmp_path):
         assert "2 errors were not delivered, and are lost: " in line
         wait_for(lambda: count(full, "no eggs") == 3)
         (line,) = own_lines(never.communicate("\n")[1])
-        assert line.endswith(f"4 errors were not delivered, and are saved in {full.spool}")
+        assert line.endswith(
+            f"4 errors were not delivered, and are saved in {full.spool}. {SPOOL_WARNING}"
+        )
         other.start()
         assert worker.finish(late) == (4, "", [])
         wait_for(lambda: count(other, "no milk") == 3)
         assert not list(worker.spool.glob("*"))
+
+
+def test_job_that_reaches_no_full_node_names_each_address(worker, full):
+    with socket.socket() as first, socket.socket() as second:
+        for each in (first, second):
+            each.bind(("127.0.0.1", 0))
+        ports = [each.getsockname()[1] for each in (first, second)]
+        options = [f"--address=127.0.0.1:{port}" for port in ports]
+        job = worker.start("read line", AGGREGATOR_INVITATION=full.invite("--light", *options))
+        warning = job.stderr.readline()
+    assert "cannot reach the fleet" in warning
+    assert [warning.count(f"/tcp/{port}") for port in ports] == [1, 1]
 
 
 def test_first_process_of_a_container_reaps_orphans_and_passes_sigint_on(worker, full):

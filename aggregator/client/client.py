@@ -249,9 +249,18 @@ class Client:
             self._report_worse(exception)
         if is_new and not self.capture(exception, handled=False, ended=True, answer=answer):
             return None
+        self._name_crash(exception)
         if is_new or self._final is None:
             self.mark_at_exit(answer)
         return answer if is_new else None
+
+    def _name_crash(self, exception: BaseException) -> None:
+        """A wrapper such as `make` may change the exit status, so a supervisor must also recognise the traceback."""
+        name, message = type(exception).__name__, read_message(exception)
+        last_line = f"{name}: {message}"
+        with contextlib.suppress(Exception):  # Most exceptions have no notes.
+            last_line = str(exception.__notes__[-1])
+        self.shown.add(name, message, last_line, None)
 
     def _report_worse(self, exception: BaseException) -> None:
         """The node has counted the exception, but does not know that it has ended the program."""

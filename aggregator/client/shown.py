@@ -1,7 +1,8 @@
 """A program prints or logs a traceback, and exits. The library has reported it, so its supervisor must not count it.
 
-`reported` does that for a crash by its exit status. Here the library does not know the status, or whether the exception
-is why the program ends. So it names its last exceptions, and the supervisor compares them with the output.
+`reported` does that for a crash by its exit status. Here the library does not know the status, which a wrapper may also
+change, or whether the exception is why the program ends. So it names its last exceptions, and the supervisor compares
+them with the output.
 """
 
 from __future__ import annotations

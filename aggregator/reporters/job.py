@@ -1,4 +1,4 @@
-"""Makes the record of a command that failed. `exec` loads this only after a failure, or for a check-in."""
+"""Makes the record of a command that failed. `exec` does not load this for a command that succeeds quickly."""
 
 import copy
 import os
@@ -137,8 +137,12 @@ def report_job(
     severity: str | None,
     own_status: int | None = None,
     is_counted: bool = False,
+    counted_since: float = 0.0,
 ) -> None:
-    """`own_status`: how this process will end; by default as a shell would. `is_counted`: see `shown`."""
+    """`own_status`: how this process will end; by default as a shell would. `is_counted`: see `shown`.
+
+    If the same error has occurred since `counted_since`, in Unix seconds, the node does not count the report.
+    """
     arguments = job.arguments
     service = service or read_variable("AGGREGATOR_SERVICE")
     name, counted_as = name_command(arguments, service)
@@ -151,6 +155,11 @@ def report_job(
     speaker = f"{name} ({service})" if is_other else name
     kind, message = _describe_job(speaker, job, failure)
     has_trace = client.settings.stack_trace and not job.was_killed
+    counting: dict[str, Any] = {}
+    if is_counted:
+        counting = as_counted(time.time())
+    elif counted_since:
+        counting = {"unless_since": counted_since}
     answer = FinalAnswer(own_status or as_exit_status(job.status))
     id = client.report(
         message,
@@ -172,7 +181,7 @@ def report_job(
             arguments[0], job.output
         ),
         **_locate_failure(job, failure, client.settings.host),
-        **(as_counted(time.time()) if is_counted else {}),
+        **counting,
     )
     if id:
         client.mark_at_exit(answer)

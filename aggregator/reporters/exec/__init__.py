@@ -1,6 +1,7 @@
 """`aggregator exec` runs a command, and reports how it ended. Begin with `command`.
 
 - the outputs of the command: relay, and for `--silence`: silence, processes
+- a failure that a program has already reported: wrappers
 - its service and release: listener, running_command
 - a schedule: check_in, time_zone
 - in a systemd unit, a Slurm job or a container: main_process, notify_relay, witness, slurm_job, container

@@ -1,4 +1,4 @@
-"""Tells the node that a run of a scheduled job has ended. `exec` loads this only for such a job.
+"""Tells the node that a run of a scheduled job has ended.
 
 An earlier node would count an unknown message as a lost error. So a check-in also has the fields of a hello, which that
 node answers without storing anything.

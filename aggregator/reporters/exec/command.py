@@ -34,7 +34,7 @@ from aggregator.reporters.exec.relay import ERRORS, OUTPUT, Relay, print_line
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from types import FrameType
 
     from aggregator.reporters.exec.main_process import MainProcess
@@ -100,7 +100,7 @@ class _Command:
         self._relay = Relay()
         self._unit = _find_unit()
         self._problem = ""  # This is a reason that the command cannot give itself.
-        self._seconds = 0.0
+        self._started_at, self._seconds = time.time(), 0.0
         self._earlier_kills = count_memory_kills()
         self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
         # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
@@ -170,25 +170,33 @@ class _Command:
 
     def report(self, severity: str | None) -> None:
         """Report how the command has ended, if it has failed."""
-        is_reported = take_status(self._variables[REPORTED]) == as_exit_status(self.status)
+        reported_status = take_status(self._variables[REPORTED])
         shown = take_names(self._variables[SHOWN])
         is_stopped = _was_stopped(self.status, self._unit)
         if not self.status or (is_stopped and not (self._terminations and _may_be_slurm(self._relay))):
             return
         self._wait_for_loader()
         try:
-            if is_reported:
-                from aggregator.client.reported import mark_reported
-
-                mark_reported(self.own_status)  # another `aggregator exec` may have started this one
+            if reported_status == as_exit_status(self.status):
+                self._mark_reported()
             else:
-                self._report_failure(severity, shown, is_stopped)
+                self._report_failure(severity, shown, is_stopped, has_crashed=bool(reported_status))
         except Exception as error:
             print_line(f"could not report how {self._name} ended: {type(error).__name__}: {error}")
 
-    def _report_failure(self, severity: str | None, shown: Container[str], is_stopped: bool) -> None:
+    def _mark_reported(self) -> None:
+        """Another `aggregator exec` may have started this one."""
+        from aggregator.client.reported import mark_reported
+
+        mark_reported(self.own_status)
+
+    def _report_failure(
+        self, severity: str | None, shown: Sequence[str], is_stopped: bool, has_crashed: bool
+    ) -> None:
+        """`has_crashed`: a process of the command has reported its own failure, but with another exit status."""
         from aggregator.output.slurm import KILLS
         from aggregator.reporters.exec.slurm_job import find_end
+        from aggregator.reporters.exec.wrappers import find_second_failure
         from aggregator.reporters.job import Job, read_outputs, report_job
 
         errors, output = self._relay.tails[ERRORS].lines(), self._relay.tails[OUTPUT].lines()
@@ -201,11 +209,21 @@ class _Command:
         end = find_end(job, failure, min(self._terminations, default=None))
         if end in KILLS:
             report_job(job._replace(kill=end), failure, self._service, severity, self.own_status)
-        elif not end and not is_stopped:
+        if end or is_stopped:
+            return
+        if not has_crashed:
             rest = leave_out_shown(failure, shown, self.status)
             report_job(
                 job, rest or failure, self._service, severity, self.own_status, is_counted=not rest
             )
+            return
+        last_output = output if self._relay.last_target == OUTPUT else []
+        if second := find_second_failure(job, failure, shown, last_output):
+            # An earlier library or an inner `exec` does not name its exception, so only the node can recognise it.
+            since = self._started_at if second.trace else 0.0
+            report_job(job, second, self._service, severity, self.own_status, counted_since=since)
+        else:
+            self._mark_reported()
 
     def check_in(self, schedule: Mapping[str, str]) -> None:
         self._wait_for_loader()
@@ -226,8 +244,8 @@ def _load_reporting() -> None:
         from aggregator.client.hosts.startup import load_library
 
         load_library()
-        for name in ("job", "exec.slurm_job", "exec.check_in", "exec.main_process"):
-            import_module(f"aggregator.reporters.{name}")
+        for name in ("slurm_job", "wrappers", "check_in", "main_process"):
+            import_module(f"aggregator.reporters.exec.{name}")
         import_module(
             "ctypes"
         )  # `end_by_signal` uses it. It comes last, because a small Python may lack it.

@@ -42,6 +42,7 @@ class Relay:
         self.tails = {OUTPUT: Tail(), ERRORS: Tail()}
         self.silence: SilenceWatcher | None = None
         self.listener: DeploymentListener | None = None
+        self.last_target = ERRORS  # The command has written its latest bytes to this output.
         self.write_error = ""  # why standard output is incomplete
         self.stdout: int | None = None  # the argument for `Popen`
         self.stderr = subprocess.PIPE
@@ -129,6 +130,8 @@ class Relay:
         """Returns False if the pipe must be closed."""
         data = os.read(source, READ_BYTES)
         self.tails[target].feed(data)
+        if data:
+            self.last_target = target
         if self.silence and data:
             self.silence.note_output(target)
         try:

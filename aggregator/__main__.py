@@ -52,12 +52,18 @@ LIGHT_COMMANDS = (
     *("node", "join", "report", "status", "doctor", "reload", "config", "units"),
     *("errors", "show", "occurrences", "stats", "patterns"),
 )
-WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
+# For these commands, the status 1 is a verdict on which a script rolls back a release or drains a machine.
+CHECKS = ("releases check", "machines check")
+PROBLEM, WRONG_USAGE, NO_VERDICT, NOT_RUNNABLE, NOT_FOUND = 1, 2, 3, 126, 127
+TRIED = "_AGGREGATOR_TRIED_COMMANDS"  # See `run_other_command`.
 
 
 def main() -> None:
     prefer_installed_modules()
+    tried = os.environ.pop(TRIED, "")
     if sys.argv[1:2] == ["exec"]:
+        if "AGGREGATOR_INVITATION" in os.environ:
+            _prefer_command_with_light_node(tried)
         sys.exit(execute(sys.argv[2:]))
     if sys.argv[1:] == ["--version"]:
         print(f"aggregator {__version__}")
@@ -76,26 +82,57 @@ def main() -> None:
 
         node_main()
     except ImportError as error:  # a command imports what it needs
-        sys.exit(name_missing_extra(sys.argv[1:], error))
+        sys.exit(_pass_command_on(error, tried))
 
 
-def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
-    from aggregator.reporters.private_node.extra import has_light_extra
+def _prefer_command_with_light_node(tried: str) -> None:
+    """The library's command may hide an installation that can give the job its node."""
+    try:
+        from aggregator.reporters.private_node.extra import has_light_extra
 
-    words = [
+        if not has_light_extra():
+            from aggregator.reporters.node_command import run_other_command
+
+            run_other_command(TRIED, tried)
+    except Exception:  # The job runs all the same, and `exec` names the missing extra.
+        return
+
+
+def _pass_command_on(error: ImportError, tried: str) -> int:
+    """Let another installation run the command. If PATH has none, say what to do, and return the exit status."""
+    from aggregator.reporters.node_command import find_node_command, run_other_command
+
+    run_other_command(TRIED, tried)
+    message = name_missing_extra(sys.argv[1:], error, find_node_command(tried))
+    is_check = " ".join(_list_words(sys.argv[1:])[:2]) in CHECKS
+    print(f"{message}. There is no verdict" if is_check else message, file=sys.stderr)
+    return NO_VERDICT if is_check else PROBLEM
+
+
+def _list_words(arguments: Sequence[str]) -> list[str]:
+    return [
         word
         for before, word in zip(("", *arguments), arguments, strict=False)
         if not word.startswith("-") and before not in ("--config", "--socket")
     ]
+
+
+def name_missing_extra(arguments: Sequence[str], error: ImportError, node_command: str = "") -> str:
+    from aggregator.reporters.private_node.extra import has_light_extra
+
+    words = _list_words(arguments)
     # A light command may still need more, as `doctor --live` does.
     needs_light = words and words[0] in LIGHT_COMMANDS and not has_light_extra()
     extra = EXTRAS.get(" ".join(words[:2]), "light" if needs_light else "node")
-    how = "the node: run `make venv`" if extra == "node" else f"it: run `pip install '.[{extra}]'`"
-    for_full = ". For a full node, run `make venv` there" if extra == "light" else ""
-    return (
-        f"aggregator: this command needs the extra [{extra}] ({error}). "
-        f"To install {how} in a clone of error-aggregator (docs/reference/install.md){for_full}"
+    problem = f"aggregator: this command needs the extra [{extra}], which {sys.prefix} lacks ({error})"
+    if node_command:
+        return f"{problem}. Run the node's command instead: {node_command}"
+    installer = "pipx" if extra == "light" else "pip"  # A light node's packages could break a program.
+    how = (
+        "the node: run `make venv`" if extra == "node" else f"it: run `{installer} install '.[{extra}]'`"
     )
+    for_full = ". For a full node, run `make venv` there" if extra == "light" else ""
+    return f"{problem}. To install {how} in a clone of error-aggregator (docs/reference/install.md){for_full}"
 
 
 def prefer_installed_modules() -> None:

@@ -35,7 +35,7 @@ KILL_SECONDS = 14.0
 PATH_BYTES = 95  # The node refuses longer paths for its other sockets.
 MISSING_EXTRA = (
     "this job's node needs the extra [light]: "
-    "add it to your install command, as in 'error-aggregator[light] @ git+URL'"
+    "install `exec` apart from the job's packages, with `pipx install 'error-aggregator[light] @ git+URL'`"
 )
 
 

@@ -72,7 +72,7 @@ class Installation:
         return done.stdout + done.stderr
 
     def missing_extra(self, command):
-        (line,) = self.run(f"aggregator {command}", status=1).splitlines()
+        (line,) = self.run(f"aggregator {command}", status=3 if "check" in command else 1).splitlines()
         return re.search(r"needs the extra \[(\w+)\]", line)[1]
 
 

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.fake_node import FakeNode
+
 ROOT = Path(__file__).parents[3]
 
 
@@ -60,16 +62,67 @@ def test_exec_ignores_modules_in_the_current_folder(installed: Path, tmp_path: P
     assert spooled.count(b'"exit_status":3') == 3
 
 
+def add_command(folder, script):
+    folder.mkdir(parents=True)
+    (folder / "aggregator").write_text(f"#!/bin/sh\n{script}\n")
+    (folder / "aggregator").chmod(0o755)
+    return folder
+
+
+def run_alone(installed, folder, *arguments, path="", **variables):
+    """Run the command on a machine that has no installation besides the ones in `folder`."""
+    hide = "from aggregator.reporters import node_command as c; c.USUAL_DIRECTORIES = c.USUAL_DIRECTORIES[:1]"
+    code = f"{hide}; from aggregator.__main__ import main; main()"
+    variables |= {"PATH": f"{installed}/bin:{path}", "HOME": str(folder)}
+    return run(f"{installed}/bin/python", "-c", code, *arguments, folder=folder, **variables)
+
+
 @pytest.mark.long
 def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: Path) -> None:
-    for arguments in (("status",), ("doctor",), ("node",)):
-        done = run(f"{installed}/bin/aggregator", *arguments, folder=tmp_path)
+    for command in ("status", "doctor", "node"):
+        done = run_alone(installed, tmp_path, command)
         assert (done.returncode, done.stdout) == (1, "")
         assert done.stderr.endswith(
-            "To install it: run `pip install '.[light]'` in a clone of error-aggregator (docs/reference/install.md). "
+            "To install it: run `pipx install '.[light]'` in a clone of error-aggregator (docs/reference/install.md). "
             "For a full node, run `make venv` there\n"
         )
         assert len(done.stderr.splitlines()) == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["releases check 2.5.0", "--config x.toml machines --json check"])
+def test_check_without_the_node_gives_no_verdict(installed, tmp_path, command):
+    done = run_alone(installed, tmp_path, *command.split())
+    assert (done.returncode, done.stdout) == (3, "")
+    assert "no verdict" in done.stderr
+
+
+@pytest.mark.long
+def test_next_working_command_in_the_path_takes_over(installed, tmp_path):
+    shim = add_command(tmp_path / "shim", f'exec {installed}/bin/aggregator "$@"')
+    broken = add_command(tmp_path / "broken", "exit 127")
+    node = add_command(
+        tmp_path / "node", 'echo "aggregator $*"; [ $1 = --version ] || { /bin/cat; exit 5; }'
+    )
+    path = f"{shim}:{broken}:{node}"
+    for command, variables in (("errors a", {}), ("exec -- true", {"AGGREGATOR_INVITATION": "ea2_"})):
+        done = run_alone(installed, tmp_path, *command.split(), path=path, **variables)
+        assert (done.returncode, done.stdout, done.stderr) == (5, f"aggregator {command}\ngiven", "")
+    done = run_alone(
+        installed, tmp_path, "exec", "/usr/bin/env", path=f"{shim}:{broken}", AGGREGATOR_INVITATION=""
+    )
+    assert (done.returncode, "HOME=" in done.stdout, "TRIED" in done.stdout) == (0, True, False)
+    assert run_alone(installed, tmp_path, "errors", path=f"{shim}:{broken}").returncode == 1
+
+
+@pytest.mark.long
+def test_command_outside_the_path_is_named(installed, tmp_path):
+    usual = add_command(tmp_path / "aggregator/bin", "exit 9")
+    done = run_alone(installed, tmp_path, "status")
+    assert (done.returncode, done.stderr.split()[-1]) == (1, f"{usual}/aggregator")
+    with FakeNode(tmp_path / "no-node.sock"):  # This process then is the running node.
+        done = run_alone(installed, tmp_path, "status")
+    assert done.stderr.split()[-1] == str(Path(sys.executable).with_name("aggregator"))
 
 
 @pytest.mark.long

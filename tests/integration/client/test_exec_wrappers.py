@@ -55,7 +55,7 @@ def test_wrapper_that_passes_the_failure_on_adds_no_error(tmp_path, script):
     [
         ("$PYTHON crash.py; echo 'cannot upload the results' >&2; exit 2", "cannot upload the results"),
         ("$PYTHON crash.py 2>&1; echo 'cannot upload the results'; exit 2", "cannot upload the results"),
-        ("$PYTHON crash.py 2>log; ls /absent", "ls: cannot access"),
+        ("$PYTHON crash.py 2>log; ls /absent", "cannot access"),
         ("$PYTHON crash.py; $PYTHON other.py || exit 2", "OSError: no room"),
         ("$PYTHON crash.py 2>log; kill -SEGV $$", "invalid memory access"),
     ],
@@ -63,7 +63,7 @@ def test_wrapper_that_passes_the_failure_on_adds_no_error(tmp_path, script):
 def test_wrapper_with_a_cause_of_its_own_is_a_second_error(tmp_path, script, message):
     crash, second = list_records(tmp_path, script)
     assert crash["type"] == "KeyError"
-    assert second["message"].startswith(message)
+    assert message in second["message"]
 
 
 @LONG

@@ -45,9 +45,10 @@ def worker(tmp_path, stack):
 def run(programs, worker):
     def run(*arguments):
         command = [programs / "aggregator", "--config", worker.config, *arguments]
-        return subprocess.run(
-            command, env=worker.environment, capture_output=True, text=True, timeout=PATIENCE
-        )
+        environment = worker.environment | {
+            "PATH": str(programs)
+        }  # No other installation may take over.
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=PATIENCE)
 
     return run
 

@@ -14,7 +14,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: train
-          image: train:1.4.2              # Your image needs error-aggregator with the extra `light`.
+          image: train:1.4.2              # docs/guide/fleet.md installs `exec` in your image.
           command: [aggregator, exec, --, python, train.py]
           securityContext:
             runAsUser: 10001

@@ -1,6 +1,7 @@
 """The extra `light` is sufficient for a light node and its commands. Everything else names the extra that it needs."""
 
 import json
+import os
 import subprocess
 from contextlib import ExitStack
 
@@ -45,9 +46,8 @@ def worker(tmp_path, stack):
 def run(programs, worker):
     def run(*arguments):
         command = [programs / "aggregator", "--config", worker.config, *arguments]
-        environment = worker.environment | {
-            "PATH": str(programs)
-        }  # No other installation may take over.
+        # No other installation may take a command over.
+        environment = worker.environment | {"PATH": f"{programs}:{os.defpath}"}
         return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=PATIENCE)
 
     return run

@@ -55,12 +55,16 @@ LIGHT_COMMANDS = (
 # For these commands, the status 1 is a verdict on which a script rolls back a release or drains a machine.
 CHECKS = ("releases check", "machines check")
 PROBLEM, WRONG_USAGE, NO_VERDICT, NOT_RUNNABLE, NOT_FOUND = 1, 2, 3, 126, 127
-TRIED = "_AGGREGATOR_TRIED_COMMANDS"  # See `run_other_command`.
+# An installation sets these variables when it passes a command on. A shim, as of pyenv, may lead back to that
+# installation, and may put another Python first in the PATH of a job.
+TRIED, CALLER_PATH = "_AGGREGATOR_TRIED_COMMANDS", "_AGGREGATOR_CALLER_PATH"
 
 
 def main() -> None:
     prefer_installed_modules()
     tried = os.environ.pop(TRIED, "")
+    if path := os.environ.pop(CALLER_PATH, ""):
+        os.environ["PATH"] = path
     if sys.argv[1:2] == ["exec"]:
         if "AGGREGATOR_INVITATION" in os.environ:
             _prefer_command_with_light_node(tried)
@@ -91,22 +95,30 @@ def _prefer_command_with_light_node(tried: str) -> None:
         from aggregator.reporters.private_node.extra import has_light_extra
 
         if not has_light_extra():
-            from aggregator.reporters.node_command import run_other_command
-
-            run_other_command(TRIED, tried)
+            _run_other_command(tried)
     except Exception:  # The job runs all the same, and `exec` names the missing extra.
         return
 
 
 def _pass_command_on(error: ImportError, tried: str) -> int:
     """Let another installation run the command. If PATH has none, say what to do, and return the exit status."""
-    from aggregator.reporters.node_command import find_node_command, run_other_command
+    from aggregator.reporters.node_command import find_node_command
 
-    run_other_command(TRIED, tried)
+    _run_other_command(tried)
     message = name_missing_extra(sys.argv[1:], error, find_node_command(tried))
     is_check = " ".join(_list_words(sys.argv[1:])[:2]) in CHECKS
     print(f"{message}. There is no verdict" if is_check else message, file=sys.stderr)
     return NO_VERDICT if is_check else PROBLEM
+
+
+def _run_other_command(tried: str) -> None:
+    """Replace this process with the next working `aggregator` in PATH. Return if there is none."""
+    from aggregator.reporters.node_command import find_next_command, list_own_commands
+
+    if command := find_next_command(tried):
+        tried = os.pathsep.join((tried, *list_own_commands(), os.path.realpath(command)))
+        variables = {TRIED: tried, CALLER_PATH: os.environ.get("PATH", "")}
+        os.execve(command, [command, *sys.argv[1:]], os.environ | variables)  # noqa: S606
 
 
 def _list_words(arguments: Sequence[str]) -> list[str]:

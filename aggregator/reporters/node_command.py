@@ -10,7 +10,6 @@ import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Collection
 
 from aggregator.client.settings import Settings, socket_paths
 
@@ -21,19 +20,10 @@ VERSION_SECONDS = 30.0
 _CREDENTIALS = struct.Struct("3i")  # They are the process id, the user id and the group id.
 
 
-def run_other_command(tried_variable: str, tried: str) -> None:
-    """Replace this process with the next command in PATH. Return if there is none.
-
-    `tried` lists the commands that have already passed the call on, because a shim, as of pyenv, may lead back here.
-    """
-    excluded = {*tried.split(os.pathsep), *_list_own_commands()}
-    for directory in os.get_exec_path():
-        command = os.path.abspath(os.path.join(directory, NAME))
-        if _is_other(command, excluded) and _has_version(command):
-            excluded.add(os.path.realpath(command))
-            environment = os.environ | {tried_variable: os.pathsep.join(excluded)}
-            with contextlib.suppress(OSError):
-                os.execve(command, [command, *sys.argv[1:]], environment)  # noqa: S606
+def find_next_command(tried: str) -> str:
+    """Return the next working command in PATH, or an empty string. `tried` is a path list of commands to skip."""
+    commands = (os.path.abspath(os.path.join(each, NAME)) for each in os.get_exec_path())
+    return next((each for each in commands if _is_other(each, tried) and _has_version(each)), "")
 
 
 def find_node_command(tried: str) -> str:
@@ -41,20 +31,22 @@ def find_node_command(tried: str) -> str:
 
     Only show the path, because another account may control it.
     """
-    excluded = {*tried.split(os.pathsep), *_list_own_commands()}
     directories = *map(_find_node_directory, socket_paths(Settings())), *USUAL_DIRECTORIES
     commands = (os.path.join(os.path.expanduser(each), NAME) for each in directories if each)
-    return next((each for each in commands if _is_other(each, excluded) and each.isprintable()), "")
+    return next((each for each in commands if _is_other(each, tried) and each.isprintable()), "")
 
 
-def _list_own_commands() -> list[str]:
+def list_own_commands() -> list[str]:
     beside_python = os.path.join(os.path.dirname(sys.executable), NAME)
     return [os.path.realpath(each) for each in (sys.argv[0], beside_python)]
 
 
-def _is_other(command: str, excluded: Collection[str]) -> bool:
+def _is_other(command: str, tried: str) -> bool:
     is_program = os.path.isfile(command) and os.access(command, os.X_OK)
-    return is_program and os.path.realpath(command) not in excluded
+    return is_program and os.path.realpath(command) not in (
+        *tried.split(os.pathsep),
+        *list_own_commands(),
+    )
 
 
 def _has_version(command: str) -> bool:

@@ -99,7 +99,7 @@ def test_check_without_the_node_gives_no_verdict(installed, tmp_path, command):
 
 @pytest.mark.long
 def test_next_working_command_in_the_path_takes_over(installed, tmp_path):
-    shim = add_command(tmp_path / "shim", f'exec {installed}/bin/aggregator "$@"')
+    shim = add_command(tmp_path / "shim", f'PATH=/shimmed:$PATH exec {installed}/bin/aggregator "$@"')
     broken = add_command(tmp_path / "broken", "exit 127")
     node = add_command(
         tmp_path / "node", 'echo "aggregator $*"; [ $1 = --version ] || { /bin/cat; exit 5; }'
@@ -111,7 +111,8 @@ def test_next_working_command_in_the_path_takes_over(installed, tmp_path):
     done = run_alone(
         installed, tmp_path, "exec", "/usr/bin/env", path=f"{shim}:{broken}", AGGREGATOR_INVITATION=""
     )
-    assert (done.returncode, "HOME=" in done.stdout, "TRIED" in done.stdout) == (0, True, False)
+    assert (done.returncode, "_AGGREGATOR" in done.stdout) == (0, False)
+    assert f"PATH={installed}/bin:{shim}:{broken}" in done.stdout.splitlines()
     assert run_alone(installed, tmp_path, "errors", path=f"{shim}:{broken}").returncode == 1
 
 

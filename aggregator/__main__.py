@@ -107,7 +107,9 @@ def _pass_command_on(error: ImportError, tried: str) -> int:
     _run_other_command(tried)
     message = name_missing_extra(sys.argv[1:], error, find_node_command(tried))
     is_check = " ".join(_list_words(sys.argv[1:])[:2]) in CHECKS
-    print(f"{message}. There is no verdict" if is_check else message, file=sys.stderr)
+    if is_check:
+        print("aggregator: the check could not run, so there is no verdict", file=sys.stderr)
+    print(message, file=sys.stderr)
     return NO_VERDICT if is_check else PROBLEM
 
 
@@ -138,11 +140,10 @@ def name_missing_extra(arguments: Sequence[str], error: ImportError, node_comman
     extra = EXTRAS.get(" ".join(words[:2]), "light" if needs_light else "node")
     problem = f"aggregator: this command needs the extra [{extra}], which {sys.prefix} lacks ({error})"
     if node_command:
-        return f"{problem}. Run the node's command instead: {node_command}"
-    installer = "pipx" if extra == "light" else "pip"  # A light node's packages could break a program.
-    how = (
-        "the node: run `make venv`" if extra == "node" else f"it: run `{installer} install '.[{extra}]'`"
-    )
+        return f"{problem}.\nRun the node's command instead: {node_command}"
+    # Without the extra `light`, this may be a program's environment, whose packages an extra could replace.
+    install = f"{'pip' if has_light_extra() else 'pipx'} install '.[{extra}]'"
+    how = "the node: run `make venv`" if extra == "node" else f"it: run `{install}`"
     for_full = ". For a full node, run `make venv` there" if extra == "light" else ""
     return f"{problem}. To install {how} in a clone of error-aggregator (docs/reference/install.md){for_full}"
 

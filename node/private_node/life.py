@@ -192,13 +192,13 @@ class _Node:
 
     def _note_unstored(self, node: Running) -> None:
         leftovers = self._leftovers
-        if unstored := node.count_unstored(leftovers.list_sessions()):
+        if node.count_unstored(()):  # The records of some sessions may have reached the spool instead.
             reasons = [leftovers.reason] if leftovers.lost.total() else []
             reasons.append(
                 f"this job's node could not write to {self._directory.parent}. "
                 "If that disk was full, set TMPDIR to a directory on another disk"
             )
-            leftovers.lost[ERROR] += unstored
+            leftovers.lost[ERROR] += node.count_unstored(leftovers.list_sessions())
             leftovers.reason = "; ".join(reasons)
 
     def _load_settings(self) -> LiveSettings:

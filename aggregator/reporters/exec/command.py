@@ -100,6 +100,7 @@ class _Command:
         self._relay = Relay()
         self._unit = _find_unit()
         self._problem = ""  # This is a reason that the command cannot give itself.
+        self._has_failed_itself = False  # The command has failed, and not because of that reason.
         self._started_at, self._seconds = time.time(), 0.0
         self._earlier_kills = count_memory_kills()
         self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
@@ -150,6 +151,8 @@ class _Command:
         if relay.write_error:  # the command may believe that all was written
             self._problem = f"cannot write standard output: {relay.write_error}"
             print_line(self._problem)
+            # If both outputs share a log, the relay does not let the command notice that the log is full.
+            self._has_failed_itself = relay.is_mixed and self.status != 0
             self.status = 1 if self.status in (0, -signal.SIGPIPE) else self.status
         self._seconds = time.monotonic() - started
         if as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
@@ -201,7 +204,7 @@ class _Command:
 
         errors, output = self._relay.tails[ERRORS].lines(), self._relay.tails[OUTPUT].lines()
         failure = read_outputs(errors, output, self._relay.is_mixed)
-        if problem := self._problem:
+        if (problem := self._problem) and not (self._has_failed_itself and failure.trace):
             failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
         ran_out_of_memory = count_memory_kills() > self._earlier_kills
         job = Job(self._arguments, self.status, self._seconds, ran_out_of_memory, [*output, *errors])

@@ -72,8 +72,9 @@ class Installation:
         return done.stdout + done.stderr
 
     def missing_extra(self, command):
-        (line,) = self.run(f"aggregator {command}", status=3 if "check" in command else 1).splitlines()
-        return re.search(r"needs the extra \[(\w+)\]", line)[1]
+        said = self.run(f"aggregator {command}", status=3 if "check" in command else 1)
+        assert all(line.startswith(("aggregator: ", "Run the node's")) for line in said.splitlines())
+        return re.search(r"needs the extra \[(\w+)\]", said)[1]
 
 
 @pytest.fixture(scope="module")

@@ -87,6 +87,7 @@ def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: P
             "For a full node, run `make venv` there\n"
         )
         assert len(done.stderr.splitlines()) == 1
+    assert "pipx install '.[mcp]'" in run_alone(installed, tmp_path, "mcp").stderr
 
 
 @pytest.mark.long

@@ -171,7 +171,7 @@ def test_node_that_has_joined_needs_no_further_file(worker, full):
 
 FILL_DISK = "cat /dev/zero >>$TMPDIR/checkpoint 2>&-"
 ON_SMALL_DISK = ("unshare", "-rm", "sh", "-c", 'mount -t tmpfs -o size=16m disk $TMPDIR; exec "$@"', "-")
-# The first report fails, and makes the node release its reserve. The job then takes that space, too.
+# The node releases its reserve for this report at the latest. The job then takes that space, too.
 TAKE_RESERVE = f"{FILL_DISK}; aggregator report 'no room' 2>&-; {FILL_DISK}"
 
 
@@ -188,13 +188,22 @@ def test_crash_arrives_from_a_full_disk(worker, full, setup):
     wait_for(lambda: count(full, f"no {word} today") == 1)
 
 
+def test_crash_keeps_its_stack_trace_if_the_log_is_on_the_full_disk(worker, full):
+    *unshare, mount, name = ON_SMALL_DISK
+    before = *unshare, f"{mount} >$TMPDIR/log 2>&1", name
+    script = f"{UNTIL_JOINED} >/dev/null; aggregator report began >/dev/null; {FILL_DISK}; {crash('ink', 'pass')}"
+    assert worker.run(script, before=before)[0] == 1
+    wait_for(lambda: count(full, "LookupError: no ink") == 1)
+
+
 def test_last_line_counts_what_the_node_could_not_store(worker, full):
     logs = "python -c 'import aggregator; aggregator.install(); aggregator.report(\"no pears\")'"
     status, _, (line,) = run_on_small_disk(worker, f"{TAKE_RESERVE}; {logs}; {crash('beans', 'pass')}")
     assert status == 1
-    assert "2 errors were not delivered, and are lost: this job's node could not write to" in line
+    assert " lost: this job's node could not write to" in line
     wait_for(lambda: count(full, "no beans") == 1)
-    assert count(full, "no room") == count(full, "no pears") == 0
+    assert count(full, "no pears") == 0
+    assert line.startswith(f"aggregator exec: {2 - count(full, 'no room')} error")
 
 
 def test_invitation_in_a_file_also_serves_a_job_that_this_job_submits(worker, full):

@@ -336,6 +336,7 @@ def test_job_that_reaches_no_full_node_names_each_address(worker, full):
         options = [f"--address=127.0.0.1:{port}" for port in ports]
         job = worker.start("read line", AGGREGATOR_INVITATION=full.invite("--light", *options))
         warning = job.stderr.readline()
+        assert worker.finish(job)[0] == 0
     assert "cannot reach the fleet" in warning
     assert [warning.count(f"/tcp/{port}") for port in ports] == [1, 1]
 

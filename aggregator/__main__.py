@@ -63,7 +63,8 @@ TRIED, CALLER_PATH = "_AGGREGATOR_TRIED_COMMANDS", "_AGGREGATOR_CALLER_PATH"
 def main() -> None:
     prefer_installed_modules()
     tried = os.environ.pop(TRIED, "")
-    if path := os.environ.pop(CALLER_PATH, ""):
+    caller, _, path = os.environ.pop(CALLER_PATH, "").partition(" ")
+    if path and caller == str(os.getpid()):  # An earlier release leaves the variable to its children.
         os.environ["PATH"] = path
     if sys.argv[1:2] == ["exec"]:
         if "AGGREGATOR_INVITATION" in os.environ:
@@ -119,7 +120,7 @@ def _run_other_command(tried: str) -> None:
 
     if command := find_next_command(tried):
         tried = os.pathsep.join((tried, *list_own_commands(), os.path.realpath(command)))
-        variables = {TRIED: tried, CALLER_PATH: os.environ.get("PATH", "")}
+        variables = {TRIED: tried, CALLER_PATH: f"{os.getpid()} {os.environ.get('PATH', '')}"}
         os.execve(command, [command, *sys.argv[1:]], os.environ | variables)  # noqa: S606
 
 

@@ -43,10 +43,8 @@ def list_own_commands() -> list[str]:
 
 def _is_other(command: str, tried: str) -> bool:
     is_program = os.path.isfile(command) and os.access(command, os.X_OK)
-    return is_program and os.path.realpath(command) not in (
-        *tried.split(os.pathsep),
-        *list_own_commands(),
-    )
+    excluded = *tried.split(os.pathsep), *list_own_commands()
+    return is_program and os.path.realpath(command) not in excluded
 
 
 def _has_version(command: str) -> bool:

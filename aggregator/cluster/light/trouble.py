@@ -50,7 +50,7 @@ def name_addresses(addresses: Iterable[str]) -> str:
 
 
 def add_other_addresses(reason: str, addresses: Iterable[str]) -> str:
-    """Complete the reason why one address has failed with the other addresses that were tried."""
+    """`reason` says why one address has failed. Append the other addresses that were tried."""
     named = {word.rstrip(":,;").partition("/p2p/")[0] for word in reason.split()}
     others = name_addresses(each for each in addresses if each.partition("/p2p/")[0] not in named)
     return f"{reason}; also tried {others}" if others else reason

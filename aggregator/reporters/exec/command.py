@@ -100,7 +100,7 @@ class _Command:
         self._relay = Relay()
         self._unit = _find_unit()
         self._problem = ""  # This is a reason that the command cannot give itself.
-        self._has_failed_itself = False  # The command has failed, and not because of that reason.
+        self._has_failed_itself = False  # The command has failed regardless of `_problem`.
         self._started_at, self._seconds = time.time(), 0.0
         self._earlier_kills = count_memory_kills()
         self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
@@ -160,7 +160,7 @@ class _Command:
 
     def _on_start(self, pid: int) -> None:
         self._listener.announce_command(self._service, pid)
-        # The thread inherits this mask. A signal that it received would not wake the main thread.
+        # The loader inherits this mask, because a signal delivered to the loader would not wake the main thread.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, (*LEFT_TO_COMMAND, *PASSED_ON, signal.SIGCHLD))
         with contextlib.suppress(RuntimeError):  # The limit on threads is reached.
             self._loader.start()
@@ -249,9 +249,8 @@ def _load_reporting() -> None:
         load_library()
         for name in ("slurm_job", "wrappers", "check_in", "main_process"):
             import_module(f"aggregator.reporters.exec.{name}")
-        import_module(
-            "ctypes"
-        )  # `end_by_signal` uses it. It comes last, because a small Python may lack it.
+        # `end_by_signal` uses this module. It comes last, because a minimal Python may lack it.
+        import_module("ctypes")
 
 
 def _start_private_node() -> PrivateNode | None:

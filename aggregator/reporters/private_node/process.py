@@ -80,7 +80,8 @@ class PrivateNode:
     def __init__(self, invitation: bytes) -> None:
         self._environment = dict(os.environ)
         self._directory, self._listener = _make_directory(invitation)
-        self.reserve = DiskReserve(self._directory)  # Release it before reporting how the command ended.
+        # The caller releases this reserve before it reports how the command ended.
+        self.reserve = DiskReserve(self._directory)
         try:
             self._process = self._spawn()
         except OSError:

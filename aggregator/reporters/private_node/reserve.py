@@ -9,28 +9,28 @@ import os
 import shutil
 
 RESERVE_BYTES = 1024 * 1024
-LEAST_FREE_BYTES = (
-    4 * RESERVE_BYTES
-)  # With less, a reserve would take the space that the node needs to start.
+# With less free space, a reserve would take the space that the node needs to start.
+LEAST_FREE_BYTES = 4 * RESERVE_BYTES
 
 
 class DiskReserve:
     """The file has no name, so its space is freed however this process ends. Without room, nothing is reserved."""
 
     def __init__(self, directory: str) -> None:
-        self._descriptors: list[int] = []
+        self._fd: int | None = None
         path = os.path.join(directory, f"reserve-{os.getpid()}")
         try:
             if shutil.disk_usage(directory).free < LEAST_FREE_BYTES:
                 return
-            # Not every file system supports `O_TMPFILE`.
-            self._descriptors.append(os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600))
+            # The file is created and then unlinked, because not every file system supports `O_TMPFILE`.
+            self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
             os.unlink(path)
-            os.posix_fallocate(self._descriptors[0], 0, RESERVE_BYTES)
+            os.posix_fallocate(self._fd, 0, RESERVE_BYTES)
         except OSError:
             self.release()
 
     def release(self) -> None:
-        with contextlib.suppress(OSError):
-            if self._descriptors:
-                os.close(self._descriptors.pop())
+        fd, self._fd = self._fd, None
+        if fd is not None:
+            with contextlib.suppress(OSError):
+                os.close(fd)

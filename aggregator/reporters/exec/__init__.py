@@ -1,5 +1,6 @@
 """`aggregator exec` runs a command, and reports how it ended. Begin with `command`.
 
+- its process and signals: child
 - the outputs of the command: relay, and for `--silence`: silence, processes
 - a failure that a program has already reported: wrappers
 - its service and release: listener, running_command

@@ -106,6 +106,14 @@ class Tail:
             del self._data[:extra]
             self._is_cut = True
 
+    def keep_last(self, size: int) -> "Tail":
+        """Return a tail with only the last `size` bytes."""
+        if size >= len(self._data):
+            return self
+        shorter = Tail()
+        shorter.feed(bytes(self._data[len(self._data) - size :]))
+        return shorter
+
     def lines(self) -> list[str]:
         splitter = LineSplitter()
         if self._is_cut and self._start in _UTF16:

@@ -2,6 +2,7 @@
 
 - its process and signals: child
 - the outputs of the command: relay, and for `--silence`: silence, processes
+- a command that was asked to stop: stop
 - a failure that a program has already reported: wrappers
 - its service and release: listener, running_command
 - a schedule: check_in, time_zone

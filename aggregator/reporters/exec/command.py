@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from aggregator.reporters.exec.main_process import MainProcess
+    from aggregator.reporters.job import Job
     from aggregator.reporters.private_node.process import PrivateNode
 
 NOT_FOUND, NOT_RUNNABLE = 127, 126  # exit statuses, as in shells
@@ -100,6 +101,9 @@ class _Command:
         self._started_at, self._seconds = time.time(), 0.0
         self._earlier_kills = count_memory_kills()
         self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
+        # Under systemd, or with a schedule that `timeout` enforces, SIGTERM may itself mean a failure.
+        self._may_be_stopped = not self._unit and (not is_scheduled or "SLURM_JOB_ID" in os.environ)
+        self._stopped_at = 0.0  # `exec` was asked to stop at this time, while the command ran.
         # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
         self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
         self._relay.listener = self._listener
@@ -151,6 +155,8 @@ class _Command:
             self._has_failed_itself = relay.is_mixed and self.status != 0
             self.status = 1 if self.status in (0, -signal.SIGPIPE) else self.status
         self._seconds = time.monotonic() - started
+        if self._terminations and self._may_be_stopped:
+            self._stopped_at = self._terminations[0]
         if as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
             self._terminations.append(time.time())
 
@@ -208,7 +214,8 @@ class _Command:
         end = find_end(job, failure, min(self._terminations, default=None))
         if end in KILLS:
             report_job(job._replace(kill=end), failure, self._service, severity, self.own_status)
-        if end or is_stopped:
+            return
+        if is_stopped or (not self._has_failed_in_stop(job) if self._stopped_at else end):
             return
         if not has_crashed:
             rest = leave_out_shown(failure, shown, self.status)
@@ -223,6 +230,16 @@ class _Command:
             report_job(job, second, self._service, severity, self.own_status, counted_since=since)
         else:
             self._mark_reported()
+
+    def _has_failed_in_stop(self, job: Job) -> bool:
+        from aggregator.reporters.exec.slurm_job import has_failed_task
+        from aggregator.reporters.exec.stop import RECENT_SECONDS, has_failed_in_stop
+        from aggregator.reporters.job import read_outputs
+
+        # If one rank has crashed, the others may wait for it until somebody cancels the job.
+        since = 0.0 if has_failed_task(job.output) else self._stopped_at - RECENT_SECONDS
+        errors, output = (self._relay.read_lines(target, since) for target in (ERRORS, OUTPUT))
+        return has_failed_in_stop(job, read_outputs(errors, output, self._relay.is_mixed))
 
     def check_in(self, schedule: Mapping[str, str]) -> None:
         self._wait_for_loader()
@@ -243,7 +260,7 @@ def _load_reporting() -> None:
         from aggregator.client.hosts.startup import load_library
 
         load_library()
-        for name in ("slurm_job", "wrappers", "check_in", "main_process"):
+        for name in ("slurm_job", "stop", "wrappers", "check_in", "main_process"):
             import_module(f"aggregator.reporters.exec.{name}")
         # `end_by_signal` uses this module. It comes last, because a minimal Python may lack it.
         import_module("ctypes")

@@ -10,6 +10,7 @@ import select
 import stat
 import subprocess
 import time
+from collections import deque
 
 from aggregator.output.lines import Tail
 
@@ -30,6 +31,7 @@ READ_BYTES = 64 * 1024
 OUTPUT, ERRORS = 1, 2
 # Without a descriptor that signals the end of the command, the relay checks the command at this interval.
 CHECK_MILLISECONDS = 200
+DATED_READS = 200  # The relay remembers the times of this many reads from each output.
 
 
 class Relay:
@@ -40,6 +42,7 @@ class Relay:
 
     def __init__(self) -> None:
         self.tails = {OUTPUT: Tail(), ERRORS: Tail()}
+        self._reads = {target: deque[tuple[float, int]](maxlen=DATED_READS) for target in self.tails}
         self.silence: SilenceWatcher | None = None
         self.listener: DeploymentListener | None = None
         self.last_target = ERRORS  # The command has written its latest bytes to this output.
@@ -55,6 +58,13 @@ class Relay:
     @property
     def is_mixed(self) -> bool:
         return self.stderr == subprocess.STDOUT
+
+    def read_lines(self, target: int, since: float = 0.0) -> list[str]:
+        """Return the last lines of an output, without those that came before `since`, in Unix seconds."""
+        tail, reads = self.tails[target], list(self._reads[target])
+        if not reads or reads[0][0] >= since:
+            return tail.lines()
+        return tail.keep_last(sum(size for read_at, size in reads if read_at >= since)).lines()
 
     def run(self, process: subprocess.Popen[bytes]) -> None:
         """Copy until the command has ended, even if it left a process that keeps a pipe open."""
@@ -132,6 +142,7 @@ class Relay:
         self.tails[target].feed(data)
         if data:
             self.last_target = target
+            self._reads[target].append((time.time(), len(data)))
         if self.silence and data:
             self.silence.note_output(target)
         try:

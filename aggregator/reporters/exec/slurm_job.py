@@ -39,7 +39,7 @@ def find_end(job: Job, failure: Failure, terminated_at: float | None) -> End | N
     )
     if terminated_at and _is_time_up(terminated_at) and not is_job_cancelled:
         return End.TIME_LIMIT
-    if not (cancellations or (terminated_at and is_in_job)) or _has_failed_task([*notices.values()]):
+    if not (cancellations or (terminated_at and is_in_job)) or has_failed_task(job.output):
         return None
     is_signalled = as_exit_status(job.status) - BY_SIGNAL in (signal.SIGTERM, signal.SIGKILL)
     if cancellations and is_signalled and not job.ran_out_of_memory:
@@ -73,8 +73,9 @@ def _is_time_up(now: float) -> bool:
     return end.isdecimal() and 0 < float(end) <= now + EARLY_SECONDS
 
 
-def _has_failed_task(notices: list[Notice]) -> bool:
+def has_failed_task(lines: Sequence[str]) -> bool:
     """Slurm also cancels a step because one of its tasks has failed."""
+    notices = [each for each in map(read_notice, lines) if each]
     first = next((each.end for each in notices if each.end is not End.CLEAN_UP), None)
     return first in (End.CRASH, End.EXIT) or any(each.is_own_crash for each in notices)
 

@@ -1,0 +1,50 @@
+"""Somebody has sent SIGTERM to `exec`, and its command has ended with a status other than 0.
+
+Programs answer a stop in many ways: `uv run` exits with 143, and torchrun raises an exception about the signal. So
+neither a status nor an error line is evidence of a bug. Only a crash, a memory kill and another stack trace are.
+"""
+
+import re
+import signal
+
+from aggregator.client.exit_status import BY_SIGNAL, as_exit_status
+from aggregator.output.failure import Failure
+from aggregator.output.launchers import follows_kill, is_launcher
+from aggregator.output.raised import Raised
+from aggregator.reporters.job import Job
+
+# An earlier stack trace was logged by a program that went on. A later one may have coincided with the stop.
+RECENT_SECONDS = 2.0
+CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
+
+# A handler raises one of these exceptions, or cancels a task, to end the program.
+_STOP_TYPE = re.compile(
+    r"(?:Signal|SIGTERM|Sig[Tt]erm|Interrupt|Cancell?|Terminat|Shutdown|Preempt|GracefulExit|SystemExit)"
+    r"(?:e|ed|ion|ation)?(?:Received|Request|Requested)?(?:Error|Exception)?$"
+)
+_STOP_MESSAGE = re.compile(r"(?i)\bsigterm\b|\b(?:received|caught|got) (?:\w{1,20} ){0,2}signal\b")
+_CRASH = re.compile("|".join(each.name for each in CRASHES))
+_KILL = re.compile(r"SIGKILL|\bKilled\b")
+
+
+def has_failed_in_stop(job: Job, recent: Failure) -> bool:
+    """`recent` was read from the output since `RECENT_SECONDS` before the SIGTERM."""
+    number = as_exit_status(job.status) - BY_SIGNAL
+    raised = recent.trace.raised if recent.trace else None
+    was_killed = job.was_killed or bool(raised and _KILL.search(raised.message))
+    if was_killed and job.ran_out_of_memory:
+        return True
+    if number in CRASHES:
+        # NCCL and Gloo abort a rank whose peers have stopped first.
+        return not (recent.is_abort and raised and follows_kill(f"{raised.type}: {raised.message}"))
+    return raised is not None and not _is_about_stop(raised)
+
+
+def _is_about_stop(raised: Raised) -> bool:
+    if _CRASH.search(f"{raised.type}: {raised.message}"):
+        return False
+    return (
+        is_launcher(raised)
+        or follows_kill(f"{raised.type}: {raised.message}")
+        or bool(_STOP_TYPE.search(raised.type) or _STOP_MESSAGE.search(raised.message))
+    )

@@ -6,6 +6,7 @@ With an invitation, it runs a light node beside the command (see `private_node`)
 
 Most commands succeed quickly, so the code that reports is not imported at the start. But a deploy may delete or replace
 our files under a command that runs for days, so a thread imports that code once the command has run for a while.
+Under Slurm, that thread then watches for a command that outlasts the SIGTERM of its time limit.
 """
 
 from __future__ import annotations
@@ -33,8 +34,9 @@ from aggregator.reporters.exec.relay import ERRORS, OUTPUT, Relay, print_line
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Generator, Mapping, Sequence
 
+    from aggregator.output.failure import Failure
     from aggregator.reporters.exec.main_process import MainProcess
     from aggregator.reporters.job import Job
     from aggregator.reporters.private_node.process import PrivateNode
@@ -45,6 +47,8 @@ UNIT_VARIABLES = ("INVOCATION_ID", "SYSTEMD_EXEC_PID", "LISTEN_PID", "WATCHDOG_P
 # Somebody stopped the command, or nobody read its output.
 STOPS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGPIPE)
 LOAD_AFTER_SECONDS = 2.0
+OVERSTAY_SECONDS = 15.0  # By default, Slurm sends SIGKILL 30 seconds after SIGTERM.
+WATCH_SECONDS = 0.5
 
 
 def run(
@@ -68,12 +72,12 @@ def run(
     node = _start_private_node()
     ended_at = None
     try:
-        command = _Command(arguments, service, is_scheduled=bool(schedule))
+        command = _Command(arguments, service, severity, is_scheduled=bool(schedule))
         command.run(silence)
         ended_at = time.monotonic()
         if node:
             node.reserve.release()
-        command.report(severity)
+        command.report()
         if schedule:
             command.check_in(schedule)
     finally:
@@ -91,9 +95,12 @@ def run(
 class _Command:
     """One run of a command. Call `run` first. The other methods raise nothing, because the exit status matters more."""
 
-    def __init__(self, arguments: Sequence[str], service: str | None, *, is_scheduled: bool) -> None:
+    def __init__(
+        self, arguments: Sequence[str], service: str | None, severity: str | None, *, is_scheduled: bool
+    ) -> None:
         self.status = 0  # A negative status is the signal that ended the command.
         self._arguments, self._name, self._service = arguments, arguments[0], service
+        self._severity = severity
         self._relay = Relay()
         self._unit = _find_unit()
         self._problem = ""  # This is a reason that the command cannot give itself.
@@ -107,8 +114,9 @@ class _Command:
         # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
         self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
         self._relay.listener = self._listener
-        self._loader = threading.Timer(LOAD_AFTER_SECONDS, _load_reporting)
-        self._loader.daemon = True
+        self._has_ended = threading.Event()
+        self._watcher = threading.Thread(target=self._watch, daemon=True)
+        self._has_overstayed = False  # The watcher has reported the end in advance.
         # A program that reports its own failure creates this file. Nobody can guess the name.
         reported = f"{_choose_mark_directory()}/aggregator-{os.urandom(16).hex()}"
         self._variables = {
@@ -146,7 +154,7 @@ class _Command:
             self._problem = f"{os.path.basename(self._name)}: {_explain_start(self._name, error)}"
             self.status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
         finally:
-            self._loader.cancel()
+            self._has_ended.set()
             self._listener.close()
         if relay.write_error:  # the command may believe that all was written
             self._problem = f"cannot write standard output: {relay.write_error}"
@@ -157,37 +165,70 @@ class _Command:
         self._seconds = time.monotonic() - started
         if self._terminations and self._may_be_stopped:
             self._stopped_at = self._terminations[0]
-        if as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
+        if not self._terminations and as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
             self._terminations.append(time.time())
 
     def _on_start(self, pid: int) -> None:
         self._listener.announce_command(self._service, pid)
-        # The loader inherits this mask, because a signal delivered to the loader would not wake the main thread.
+        # The watcher inherits this mask, because a signal delivered to the watcher would not wake the main thread.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, (*LEFT_TO_COMMAND, *PASSED_ON, signal.SIGCHLD))
         with contextlib.suppress(RuntimeError):  # The limit on threads is reached.
-            self._loader.start()
+            self._watcher.start()
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
-    def _wait_for_loader(self) -> None:
-        """Two threads that import the same package at once can fail with a deadlock."""
-        if self._loader.is_alive():
-            self._loader.join()
+    def _watch(self) -> None:
+        if self._has_ended.wait(LOAD_AFTER_SECONDS):
+            return
+        _load_reporting()
+        if "SLURM_JOB_ID" not in os.environ and "SLURM_JOB_END_TIME" not in os.environ:
+            return
+        judged = 0
+        while not self._has_overstayed and not self._has_ended.wait(WATCH_SECONDS):
+            waiting = self._terminations[judged:]
+            if overdue := [each for each in waiting if each + OVERSTAY_SECONDS <= time.time()]:
+                judged += len(overdue)
+                with self._explaining_errors():
+                    self._report_overstay(overdue[-1])
 
-    def report(self, severity: str | None) -> None:
+    def _report_overstay(self, terminated_at: float) -> None:
+        """Slurm's SIGKILL will also end `exec`, so a command that ignores its time limit is reported while it runs."""
+        from aggregator.output.slurm import KILLS
+        from aggregator.reporters.exec.slurm_job import find_end
+
+        job, failure = self._read_job(-signal.SIGKILL, time.time() - self._started_at)
+        if (end := find_end(job, failure, terminated_at)) in KILLS:
+            self._has_overstayed = True
+            self._report_kill(job._replace(kill=end), failure)
+
+    def _wait_for_watcher(self) -> None:
+        """It may be reporting, and two threads that import the same package at once can fail with a deadlock."""
+        if self._watcher.is_alive():
+            self._watcher.join()
+
+    @contextlib.contextmanager
+    def _explaining_errors(self) -> Generator[None]:
+        try:
+            yield
+        except Exception as error:
+            print_line(f"could not report how {self._name} ended: {type(error).__name__}: {error}")
+
+    def report(self) -> None:
         """Report how the command has ended, if it has failed."""
         reported_status = take_status(self._variables[REPORTED])
         shown = take_names(self._variables[SHOWN])
         is_stopped = _was_stopped(self.status, self._unit)
-        if not self.status or (is_stopped and not (self._terminations and _may_be_slurm(self._relay))):
+        if not (self.status or self._terminations):
             return
-        self._wait_for_loader()
-        try:
+        if is_stopped and not (self._terminations and _may_be_slurm(self._relay)):
+            return
+        self._wait_for_watcher()
+        if not self.status or self._has_overstayed:
+            return
+        with self._explaining_errors():
             if reported_status == as_exit_status(self.status):
                 self._mark_reported()
             else:
-                self._report_failure(severity, shown, is_stopped, has_crashed=bool(reported_status))
-        except Exception as error:
-            print_line(f"could not report how {self._name} ended: {type(error).__name__}: {error}")
+                self._report_failure(shown, is_stopped, has_crashed=bool(reported_status))
 
     def _mark_reported(self) -> None:
         """Another `aggregator exec` may have started this one."""
@@ -195,25 +236,34 @@ class _Command:
 
         mark_reported(self.own_status)
 
-    def _report_failure(
-        self, severity: str | None, shown: Sequence[str], is_stopped: bool, has_crashed: bool
-    ) -> None:
-        """`has_crashed`: a process of the command has reported its own failure, but with another exit status."""
-        from aggregator.output.slurm import KILLS
-        from aggregator.reporters.exec.slurm_job import find_end
-        from aggregator.reporters.exec.wrappers import find_second_failure
-        from aggregator.reporters.job import Job, read_outputs, report_job
+    def _read_job(self, status: int, seconds: float) -> tuple[Job, Failure]:
+        from aggregator.reporters.job import Job, read_outputs
 
-        errors, output = self._relay.tails[ERRORS].lines(), self._relay.tails[OUTPUT].lines()
+        errors, output = self._relay.read_lines(ERRORS), self._relay.read_lines(OUTPUT)
         failure = read_outputs(errors, output, self._relay.is_mixed)
         if (problem := self._problem) and not (self._has_failed_itself and failure.trace):
             failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
         ran_out_of_memory = count_memory_kills() > self._earlier_kills
-        job = Job(self._arguments, self.status, self._seconds, ran_out_of_memory, [*output, *errors])
-        job = job._replace(learned=self._listener.read_names())
-        end = find_end(job, failure, min(self._terminations, default=None))
+        job = Job(self._arguments, status, seconds, ran_out_of_memory, [*output, *errors])
+        return job._replace(learned=self._listener.read_names()), failure
+
+    def _report_kill(self, job: Job, failure: Failure) -> None:
+        from aggregator.reporters.job import report_job
+
+        report_job(job, failure, self._service, self._severity, self.own_status)
+
+    def _report_failure(self, shown: Sequence[str], is_stopped: bool, has_crashed: bool) -> None:
+        """`has_crashed`: a process of the command has reported its own failure, but with another exit status."""
+        from aggregator.output.slurm import KILLS
+        from aggregator.reporters.exec.slurm_job import find_end
+        from aggregator.reporters.exec.wrappers import find_second_failure
+        from aggregator.reporters.job import report_job
+
+        severity = self._severity
+        job, failure = self._read_job(self.status, self._seconds)
+        end = find_end(job, failure, max(self._terminations, default=None))
         if end in KILLS:
-            report_job(job._replace(kill=end), failure, self._service, severity, self.own_status)
+            self._report_kill(job._replace(kill=end), failure)
             return
         if is_stopped or (not self._has_failed_in_stop(job) if self._stopped_at else end):
             return
@@ -223,7 +273,7 @@ class _Command:
                 job, rest or failure, self._service, severity, self.own_status, is_counted=not rest
             )
             return
-        last_output = output if self._relay.last_target == OUTPUT else []
+        last_output = self._relay.read_lines(OUTPUT) if self._relay.last_target == OUTPUT else []
         if second := find_second_failure(job, failure, shown, last_output):
             # An earlier library or an inner `exec` does not name its exception, so only the node can recognise it.
             since = self._started_at if second.trace else 0.0
@@ -242,7 +292,7 @@ class _Command:
         return has_failed_in_stop(job, read_outputs(errors, output, self._relay.is_mixed))
 
     def check_in(self, schedule: Mapping[str, str]) -> None:
-        self._wait_for_loader()
+        self._wait_for_watcher()
         try:
             from aggregator.reporters.exec.check_in import check_in
 

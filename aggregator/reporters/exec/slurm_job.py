@@ -18,13 +18,14 @@ from aggregator.output.slurm import KILLS, End, Notice, read_notice
 from aggregator.reporters.ending import BY_SIGNAL
 from aggregator.reporters.job import Job
 
-EARLY_SECONDS = 60  # SIGTERM counts as the time limit from this long before the job's end time.
+EARLY_SECONDS = 2  # Slurm never enforces a limit early, but the clocks of its hosts may differ.
+_JOB_REASONS = ("DUE TO PREEMPTION", "DUE TO JOB REQUEUE")
 
 
 def find_end(job: Job, failure: Failure, terminated_at: float | None) -> End | None:
     """One of `KILLS`, `CANCELLED`, or None if the command has failed by itself.
 
-    `terminated_at`: when `exec` or the command got SIGTERM, in Unix seconds.
+    `terminated_at`: when `exec` or the command last got SIGTERM, in Unix seconds.
     """
     notices = {index: notice for index, notice in enumerate(map(read_notice, job.output)) if notice}
     if kill := _find_kill(job.output, notices):
@@ -35,7 +36,7 @@ def find_end(job: Job, failure: Failure, terminated_at: float | None) -> End | N
     cancellations = [each for each in notices.values() if each.end is End.CANCELLED]
     # srun also cancels its step when it gets SIGTERM for the time limit.
     is_job_cancelled = any(not each.step for each in cancellations) or any(
-        "DUE TO PREEMPTION" in job.output[index] for index in notices
+        reason in job.output[index] for index in notices for reason in _JOB_REASONS
     )
     if terminated_at and _is_time_up(terminated_at) and not is_job_cancelled:
         return End.TIME_LIMIT

@@ -68,7 +68,9 @@ def test_lines_of_slurm_give_the_reason(tmp_path, logs, expected):
 @pytest.mark.parametrize(
     ("seconds_left", "lines", "ending", "expected"),
     [
-        (50, [], "kill $$", [TIME_LIMIT]),
+        (0, [], "kill $$", [TIME_LIMIT]),
+        (58, [], "kill $$", []),  # The job has requeued itself.
+        (0, [slurm.cancelled("STEP 7.0", "DUE TO JOB REQUEUE")], "kill $$", []),
         (-200, slurm.SIGNALLED, handle_sigterm(1), [TIME_LIMIT]),
         (0, [], handle_sigterm(0), []),
         (0, [], "kill -HUP $$", []),
@@ -84,6 +86,45 @@ def test_lines_of_slurm_give_the_reason(tmp_path, logs, expected):
 def test_sigterm_is_a_time_limit_only_near_the_end_time(tmp_path, seconds_left, lines, ending, expected):
     end = "soon" if seconds_left is None else str(int(time.time()) + seconds_left)
     assert titles(run_job(tmp_path, lines, ending, SLURM_JOB_ID="7", SLURM_JOB_END_TIME=end)) == expected
+
+
+IMPATIENT = """
+import os, sys, time
+from aggregator.reporters.exec import command
+command.LOAD_AFTER_SECONDS, command.OVERSTAY_SECONDS, command.WATCH_SECONDS = 0, 0.1, 0.01
+def judge(self, terminated_at, real=command._Command._report_overstay):
+    real(self, terminated_at)
+    os.environ["SLURM_JOB_END_TIME"] = str(int(terminated_at) + 3)
+    print("judged", flush=True)
+command._Command._report_overstay = judge
+sys.exit(command.run(["sh", "fit.sh"]))
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("status", [0, 1])
+def test_command_that_outlasts_its_time_limit_is_reported_once_while_it_runs(tmp_path, status):
+    """The first SIGTERM is a warning, as from `--signal=TERM@90`, and the second one is the limit."""
+    (tmp_path / "fit.sh").write_text(f"trap '' TERM; echo ready; read line; exit {status}")
+    variables = {"SLURM_JOB_ID": "7", "SLURM_JOB_END_TIME": str(int(time.time()) + 3600)}
+    with (
+        FakeNode(tmp_path / "ingest.sock") as node,
+        subprocess.Popen(
+            [sys.executable, "-c", IMPATIENT],
+            env=environment(tmp_path, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables),
+            cwd=tmp_path,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        ) as job,
+    ):
+        assert job.stdout.readline() == b"ready\n"
+        job.terminate()
+        assert (job.stdout.readline(), node.records) == (b"judged\n", [])
+        time.sleep(1)  # The end time is now at most two seconds away.
+        job.terminate()
+        assert titles(node.wait_records(1)) == [TIME_LIMIT]
+        job.communicate(b"\n")
+    assert (job.returncode, len(node.records)) == (status, 1)
 
 
 @pytest.mark.long

@@ -2,9 +2,8 @@
 
 - its process and signals: child
 - the outputs of the command: relay, and for `--silence`: silence, processes
-- a command that was asked to stop: stop
-- a failure that a program has already reported: wrappers
+- whether its end is an error: verdict, which asks stop, slurm_job, wrappers and ranks
 - its service and release: listener, running_command
 - a schedule: check_in, time_zone
-- in a systemd unit, a Slurm job or a container: main_process, notify_relay, witness, slurm_job, container
+- in a systemd unit, a Slurm job or a container: main_process, notify_relay, witness, container
 """

@@ -27,18 +27,17 @@ from aggregator.client.exit_status import (
     list_temporary_directories,
     take_status,
 )
-from aggregator.client.shown import SHOWN, leave_out_shown, take_names
+from aggregator.client.shown import SHOWN, take_names
 from aggregator.reporters.exec.child import LEFT_TO_COMMAND, PASSED_ON, run_child
 from aggregator.reporters.exec.listener import DeploymentListener
-from aggregator.reporters.exec.relay import ERRORS, OUTPUT, Relay, print_line
+from aggregator.reporters.exec.relay import Relay, print_line
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
-    from aggregator.output.failure import Failure
     from aggregator.reporters.exec.main_process import MainProcess
-    from aggregator.reporters.job import Job
+    from aggregator.reporters.exec.verdict import Verdict
     from aggregator.reporters.private_node.process import PrivateNode
 
 NOT_FOUND, NOT_RUNNABLE = 127, 126  # exit statuses, as in shells
@@ -109,7 +108,7 @@ class _Command:
         self._earlier_kills = count_memory_kills()
         self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
         # Under systemd, or with a schedule that `timeout` enforces, SIGTERM may itself mean a failure.
-        self._may_be_stopped = not self._unit and (not is_scheduled or "SLURM_JOB_ID" in os.environ)
+        self._may_be_stopped = not self._unit and (not is_scheduled or _is_in_slurm())
         self._stopped_at = 0.0  # `exec` was asked to stop at this time, while the command ran.
         # The service identifies a scheduled job, and links the job to its errors (see `issues.due.rare_jobs`).
         self._listener = DeploymentListener(learns_service=not service and not is_scheduled)
@@ -117,6 +116,7 @@ class _Command:
         self._has_ended = threading.Event()
         self._watcher = threading.Thread(target=self._watch, daemon=True)
         self._has_overstayed = False  # The watcher has reported the end in advance.
+        self._has_claimed = False  # See `_claim_time_limit`.
         # A program that reports its own failure creates this file. Nobody can guess the name.
         reported = f"{_choose_mark_directory()}/aggregator-{os.urandom(16).hex()}"
         self._variables = {
@@ -180,25 +180,33 @@ class _Command:
         if self._has_ended.wait(LOAD_AFTER_SECONDS):
             return
         _load_reporting()
-        if "SLURM_JOB_ID" not in os.environ and "SLURM_JOB_END_TIME" not in os.environ:
+        if not _is_in_slurm():
             return
         judged = 0
         while not self._has_overstayed and not self._has_ended.wait(WATCH_SECONDS):
-            waiting = self._terminations[judged:]
-            if overdue := [each for each in waiting if each + OVERSTAY_SECONDS <= time.time()]:
-                judged += len(overdue)
-                with self._explaining_errors():
+            with self._explaining_errors():
+                self._claim_time_limit()
+                waiting = self._terminations[judged:]
+                if overdue := [each for each in waiting if each + OVERSTAY_SECONDS <= time.time()]:
+                    judged += len(overdue)
                     self._report_overstay(overdue[-1])
+
+    def _claim_time_limit(self) -> None:
+        """A rank says at once that it judges the time limit, before the outer `exec` loses its patience."""
+        if self._has_claimed or not self._terminations:
+            return
+        from aggregator.output.slurm import End
+        from aggregator.reporters.exec.ranks import tell_outer_exec
+        from aggregator.reporters.exec.slurm_job import is_time_up
+
+        if is_time_up(self._terminations[-1]):
+            self._has_claimed = True
+            tell_outer_exec(End.TIME_LIMIT)
 
     def _report_overstay(self, terminated_at: float) -> None:
         """Slurm's SIGKILL will also end `exec`, so a command that ignores its time limit is reported while it runs."""
-        from aggregator.output.slurm import KILLS
-        from aggregator.reporters.exec.slurm_job import find_end
-
-        job, failure = self._read_job(-signal.SIGKILL, time.time() - self._started_at)
-        if (end := find_end(job, failure, terminated_at)) in KILLS:
-            self._has_overstayed = True
-            self._report_kill(job._replace(kill=end), failure)
+        verdict = self._judge(-signal.SIGKILL, time.time() - self._started_at, terminated_at)
+        self._has_overstayed = bool(verdict.report_kill())
 
     def _wait_for_watcher(self) -> None:
         """It may be reporting, and two threads that import the same package at once can fail with a deadlock."""
@@ -217,79 +225,41 @@ class _Command:
         reported_status = take_status(self._variables[REPORTED])
         shown = take_names(self._variables[SHOWN])
         is_stopped = _was_stopped(self.status, self._unit)
-        if not (self.status or self._terminations):
+        if not (self.status or (self._terminations and _is_in_slurm())):
             return
         if is_stopped and not (self._terminations and _may_be_slurm(self._relay)):
             return
         self._wait_for_watcher()
-        if not self.status or self._has_overstayed:
-            return
         with self._explaining_errors():
-            if reported_status == as_exit_status(self.status):
-                self._mark_reported()
-            else:
-                self._report_failure(shown, is_stopped, has_crashed=bool(reported_status))
+            self._claim_time_limit()
+            if self.status and not self._has_overstayed:
+                from aggregator.reporters.exec.ranks import tell_outer_exec
 
-    def _mark_reported(self) -> None:
-        """Another `aggregator exec` may have started this one."""
-        from aggregator.client.reported import mark_reported
+                verdict = self._judge(self.status, self._seconds, max(self._terminations, default=None))
+                end = verdict.report(reported_status, shown, is_stopped)
+                if not self._has_claimed:
+                    tell_outer_exec(end)
 
-        mark_reported(self.own_status)
+    def _judge(self, status: int, seconds: float, terminated_at: float | None) -> Verdict:
+        from aggregator.reporters.exec.verdict import Run, Verdict
+        from aggregator.reporters.job import Job
 
-    def _read_job(self, status: int, seconds: float) -> tuple[Job, Failure]:
-        from aggregator.reporters.job import Job, read_outputs
-
-        errors, output = self._relay.read_lines(ERRORS), self._relay.read_lines(OUTPUT)
-        failure = read_outputs(errors, output, self._relay.is_mixed)
-        if (problem := self._problem) and not (self._has_failed_itself and failure.trace):
-            failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
         ran_out_of_memory = count_memory_kills() > self._earlier_kills
-        job = Job(self._arguments, status, seconds, ran_out_of_memory, [*output, *errors])
-        return job._replace(learned=self._listener.read_names()), failure
-
-    def _report_kill(self, job: Job, failure: Failure) -> None:
-        from aggregator.reporters.job import report_job
-
-        report_job(job, failure, self._service, self._severity, self.own_status)
-
-    def _report_failure(self, shown: Sequence[str], is_stopped: bool, has_crashed: bool) -> None:
-        """`has_crashed`: a process of the command has reported its own failure, but with another exit status."""
-        from aggregator.output.slurm import KILLS
-        from aggregator.reporters.exec.slurm_job import find_end
-        from aggregator.reporters.exec.wrappers import find_second_failure
-        from aggregator.reporters.job import report_job
-
-        severity = self._severity
-        job, failure = self._read_job(self.status, self._seconds)
-        end = find_end(job, failure, max(self._terminations, default=None))
-        if end in KILLS:
-            self._report_kill(job._replace(kill=end), failure)
-            return
-        if is_stopped or (not self._has_failed_in_stop(job) if self._stopped_at else end):
-            return
-        if not has_crashed:
-            rest = leave_out_shown(failure, shown, self.status)
-            report_job(
-                job, rest or failure, self._service, severity, self.own_status, is_counted=not rest
-            )
-            return
-        last_output = self._relay.read_lines(OUTPUT) if self._relay.last_target == OUTPUT else []
-        if second := find_second_failure(job, failure, shown, last_output):
-            # An earlier library or an inner `exec` does not name its exception, so only the node can recognise it.
-            since = self._started_at if second.trace else 0.0
-            report_job(job, second, self._service, severity, self.own_status, counted_since=since)
-        else:
-            self._mark_reported()
-
-    def _has_failed_in_stop(self, job: Job) -> bool:
-        from aggregator.reporters.exec.slurm_job import has_failed_task
-        from aggregator.reporters.exec.stop import RECENT_SECONDS, has_failed_in_stop
-        from aggregator.reporters.job import read_outputs
-
-        # If one rank has crashed, the others may wait for it until somebody cancels the job.
-        since = 0.0 if has_failed_task(job.output) else self._stopped_at - RECENT_SECONDS
-        errors, output = (self._relay.read_lines(target, since) for target in (ERRORS, OUTPUT))
-        return has_failed_in_stop(job, read_outputs(errors, output, self._relay.is_mixed))
+        job = Job(
+            self._arguments, status, seconds, ran_out_of_memory, learned=self._listener.read_names()
+        )
+        run = Run(
+            job,
+            self._service,
+            self._severity,
+            self.own_status,
+            self._started_at,
+            terminated_at,
+            self._stopped_at,
+            self._problem,
+            self._has_failed_itself,
+        )
+        return Verdict(run, self._relay)
 
     def check_in(self, schedule: Mapping[str, str]) -> None:
         self._wait_for_watcher()
@@ -310,7 +280,7 @@ def _load_reporting() -> None:
         from aggregator.client.hosts.startup import load_library
 
         load_library()
-        for name in ("slurm_job", "stop", "wrappers", "check_in", "main_process"):
+        for name in ("verdict", "check_in", "main_process"):
             import_module(f"aggregator.reporters.exec.{name}")
         # `end_by_signal` uses this module. It comes last, because a minimal Python may lack it.
         import_module("ctypes")
@@ -362,11 +332,15 @@ def _was_stopped(status: int, unit: MainProcess | None) -> bool:
     return -status in STOPS or number == signal.SIGINT or (unit is not None and number in unit.received)
 
 
+def _is_in_slurm() -> bool:
+    return "SLURM_JOB_ID" in os.environ or "SLURM_JOB_END_TIME" in os.environ
+
+
 def _may_be_slurm(relay: Relay) -> bool:
     """Slurm sends SIGTERM for a failure, too. This test spares other stops the time to load the parser."""
     lines = (line for tail in relay.tails.values() for line in tail.lines())
     marks = ("srun: ", "slurm", " CANCELLED AT ")
-    return "SLURM_JOB_END_TIME" in os.environ or any(mark in line for line in lines for mark in marks)
+    return _is_in_slurm() or any(mark in line for line in lines for mark in marks)
 
 
 def _explain_start(name: str, error: OSError) -> str:

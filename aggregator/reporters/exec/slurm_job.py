@@ -38,7 +38,7 @@ def find_end(job: Job, failure: Failure, terminated_at: float | None) -> End | N
     is_job_cancelled = any(not each.step for each in cancellations) or any(
         reason in job.output[index] for index in notices for reason in _JOB_REASONS
     )
-    if terminated_at and _is_time_up(terminated_at) and not is_job_cancelled:
+    if terminated_at and is_time_up(terminated_at) and not is_job_cancelled:
         return End.TIME_LIMIT
     if not (cancellations or (terminated_at and is_in_job)) or has_failed_task(job.output):
         return None
@@ -69,7 +69,7 @@ def _find_kill(lines: Sequence[str], notices: dict[int, Notice]) -> End | None:
     return None if _has_own_reason(read_failure(lines[max(notices) + 1 :])) else last.end
 
 
-def _is_time_up(now: float) -> bool:
+def is_time_up(now: float) -> bool:
     end = os.environ.get("SLURM_JOB_END_TIME", "")
     return end.isdecimal() and 0 < float(end) <= now + EARLY_SECONDS
 

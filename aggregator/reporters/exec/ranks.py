@@ -1,0 +1,76 @@
+"""In `aggregator exec -- srun aggregator exec -- …`, the outer `exec` reports only what no rank has reported.
+
+The ranks run on other hosts and have their own nodes, so they share neither a file nor a socket with the outer `exec`.
+But `srun` relays their standard error, so each rank prints a line about the end that it has taken care of.
+"""
+
+import os
+import re
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from aggregator.client.exit_status import REPORTED
+from aggregator.client.private_node.directory import has_private_node, is_private_socket
+from aggregator.output.slurm import End, read_notice
+from aggregator.reporters.ending import name_program
+from aggregator.reporters.exec.relay import print_line
+
+_SETTLED = ", which the outer exec need not report"
+_ENDS = "|".join(each.value for each in End)
+_LINE = re.compile(rf"aggregator exec: rank (\d{{1,9}}) ({_ENDS}){_SETTLED}")
+_REDIRECTS = re.compile(r"-[oe]|--(?:output|error)\b")
+
+
+def _is_rank() -> bool:
+    """Whether another `exec` has started this one in a Slurm job, and can leave the reports to it.
+
+    If the private node of the outer `exec` is on another host, and this one has no node, nobody may read its spool.
+    """
+    socket = os.environ.get("AGGREGATOR_SOCKET", "")
+    has_no_node = is_private_socket(socket) and not has_private_node(socket)
+    return "SLURM_JOB_ID" in os.environ and REPORTED in os.environ and not has_no_node
+
+
+def tell_outer_exec(end: End) -> None:
+    if _is_rank():
+        print_line(f"rank {os.environ.get('SLURM_PROCID', '0')} {end.value}{_SETTLED}")
+
+
+class Settled(NamedTuple):
+    """What the ranks of a command have taken care of."""
+
+    ends: set[End]
+    has_all_exits: bool  # Each rank that has exited with an error has also judged that exit.
+
+
+def find_settled(arguments: Sequence[str], lines: Sequence[str]) -> Settled:
+    if _hides_ranks(arguments):
+        return Settled({End.EXIT, End.TIME_LIMIT}, has_all_exits=True)
+    told = [found for found in map(_search, lines) if found]
+    ranks = {int(found[1]) for found in told}
+    exits = (each for each in map(read_notice, lines) if each and each.end is End.EXIT)
+    has_all = bool(told) and all(ranks.issuperset(span) for each in exits for span in each.ranks)
+    return Settled({End(found[2]) for found in told}, has_all)
+
+
+def remove_rank_lines(lines: Sequence[str]) -> list[str]:
+    """Our own lines do not say why a program has failed."""
+    return [line for line in lines if not _search(line)]
+
+
+def find_later_lines(lines: Sequence[str]) -> Sequence[str]:
+    """Return what a script has printed after its last step had ended."""
+    ends = (n for n, line in enumerate(lines) if "srun: " in line or _search(line) or read_notice(line))
+    return lines[max(ends, default=len(lines)) + 1 :]
+
+
+def _search(line: str) -> re.Match[str] | None:
+    return _LINE.search(line) if _SETTLED in line else None
+
+
+def _hides_ranks(arguments: Sequence[str]) -> bool:
+    """With `srun --output=FILE aggregator exec`, the lines of the ranks go to that file."""
+    words = [os.path.basename(each) if each.startswith(("/", ".")) else each for each in arguments]
+    inner = next((n for n, pair in enumerate(pairwise(words)) if pair == ("aggregator", "exec")), 0)
+    return any(map(_REDIRECTS.match, words[:inner])) and name_program(arguments) == "srun"

@@ -6,11 +6,14 @@ neither a status nor an error line is evidence of a bug. Only a crash, a memory 
 
 import re
 import signal
+from collections.abc import Sequence
 
 from aggregator.client.exit_status import BY_SIGNAL, as_exit_status
 from aggregator.output.failure import Failure
 from aggregator.output.launchers import follows_kill, is_launcher
 from aggregator.output.raised import Raised
+from aggregator.output.ranks import separate_ranks
+from aggregator.output.traces import find_traces
 from aggregator.reporters.job import Job
 
 # An earlier stack trace was logged by a program that went on. A later one may have coincided with the stop.
@@ -38,6 +41,16 @@ def has_failed_in_stop(job: Job, recent: Failure) -> bool:
         # NCCL and Gloo abort a rank whose peers have stopped first.
         return not (recent.is_abort and raised and follows_kill(f"{raised.type}: {raised.message}"))
     return raised is not None and not _is_about_stop(raised)
+
+
+def cut_after_bug(lines: Sequence[str]) -> Sequence[str]:
+    """A launcher prints its exception about the signal last, which would hide a bug in the handler of a rank."""
+    separated = separate_ranks(lines)
+    traces = find_traces(separated, is_running=True)
+    bugs = [each for each in traces if not each.is_secondary and not _is_about_stop(each.raised)]
+    if not bugs or not _is_about_stop(traces[-1].raised):
+        return lines
+    return separated[: bugs[0].numbers[-1] + 1]
 
 
 def _is_about_stop(raised: Raised) -> bool:

@@ -63,25 +63,35 @@ class Verdict:
             return failed
         if kill := self.report_kill():
             return kill
-        if is_stopped or self._is_mere_stop():
+        failure = None if is_stopped else self._leave_out_stop()
+        if failure is None:
             return End.CLEAN_UP
         if self._settled.has_all_exits:
             self._report_second(self._read_after_ranks(), shown)
         elif reported_status:
             last_output = self._relay.read_lines(OUTPUT) if self._relay.last_target == OUTPUT else []
-            self._report_second(self._failure, shown, last_output)
+            self._report_second(failure, shown, last_output)
         else:
-            rest = leave_out_shown(self._failure, shown, job.status)
-            self._report(rest or self._failure, is_counted=not rest)
+            rest = leave_out_shown(failure, shown, job.status)
+            self._report(rest or failure, is_counted=not rest)
         return failed
 
-    def _is_mere_stop(self) -> bool:
+    def _leave_out_stop(self) -> Failure | None:
+        """Return None if the command was only stopped or cancelled."""
         if not self._run.stopped_at:
-            return self._end is End.CANCELLED
+            return None if self._end is End.CANCELLED else self._failure
         # If one rank has crashed, the others may wait for it until somebody cancels the job.
         since = 0.0 if has_failed_task(self._job.output) else self._run.stopped_at - stop.RECENT_SECONDS
-        recent = self._read(self._relay.read_lines(ERRORS, since), self._relay.read_lines(OUTPUT, since))
-        return not stop.has_failed_in_stop(self._job, recent)
+        errors, output = (
+            stop.cut_after_bug(self._relay.read_lines(each, since)) for each in (ERRORS, OUTPUT)
+        )
+        recent = self._read(errors, output)
+        if not stop.has_failed_in_stop(self._job, recent):
+            return None
+        is_same = (
+            recent.trace and self._failure.trace and recent.trace.lines == self._failure.trace.lines
+        )
+        return self._failure if is_same else recent  # The whole output has more log lines.
 
     def _read_after_ranks(self) -> Failure | None:
         """A script may go on after its step, and fail for a reason of its own."""

@@ -6,7 +6,7 @@ import pytest
 
 from aggregator.output.failure import read_failure
 from aggregator.output.lines import Tail
-from aggregator.reporters.exec.stop import has_failed_in_stop
+from aggregator.reporters.exec.stop import cut_after_bug, has_failed_in_stop
 from aggregator.reporters.job import Job
 from tests import forked
 from tests.integration.fake_node import FakeNode
@@ -106,6 +106,13 @@ def test_exception_about_the_signal_is_no_error(exception):
 )
 def test_other_exception_is_an_error(exception):
     assert judge(trace(exception))
+
+
+def test_exception_of_a_launcher_does_not_hide_the_bug_of_a_rank():
+    bug, launcher = trace("KeyError: 'rye'"), trace("SignalException: Process 7 got signal: 15")
+    assert cut_after_bug([*bug, "closing the workers", *launcher]) == bug
+    for lines in (launcher + bug, trace("KeyboardInterrupt") + launcher, []):
+        assert cut_after_bug(lines) == lines
 
 
 def test_kill_is_an_error_only_if_memory_has_run_out():

@@ -1,7 +1,7 @@
 """The programs that report the failures of other programs. They need only the standard library and `client`.
 
-Each program has a folder: `exec`, its `private_node`, `follow`, and the watcher of systemd's `units`.
-The files in this folder are shared:
+Each program has a folder: `exec`, its `private_node`, `follow`, the watcher of systemd's `units`, and the reader of
+Kubernetes' `pods`. The files in this folder are shared:
 
 - `job` makes the record of a failed command, `ending` puts the failure into words, and `python_names` completes its
   stack trace.

@@ -120,10 +120,14 @@ def main(arguments: Sequence[str]) -> int:
     client = api.installed()
     if client is None:
         # Reporting is off, but the program that writes the log must not meet a closed pipe.
-        while not options.is_journal and os.read(0, LINE_BYTES):
+        while not (options.is_journal or options.pods) and os.read(0, LINE_BYTES):
             pass
         return 0
     try:
+        if options.pods:
+            from aggregator.reporters.pods.reader import follow_pods
+
+            return follow_pods(client, _catch_signals())
         return _follow(Follower(client, options.match, options.kernel), options)
     finally:
         _explain_losses()
@@ -177,7 +181,7 @@ def _explain_losses() -> None:
 def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         "aggregator follow",
-        description="Report the stack traces and error lines in standard input or in the journal.",
+        description="Report the errors in standard input or in the journal, or the kills of Kubernetes pods.",
         epilog="Example: `tail -n 0 -F worker.log | aggregator follow --service worker`",
         allow_abbrev=False,
     )
@@ -196,6 +200,11 @@ def make_parser() -> argparse.ArgumentParser:
         help="read the kernel's messages about killed processes, GPUs and disks",
     )
     add(
+        "--pods",
+        action="store_true",
+        help="in a Kubernetes pod: report the kills of the pods and Jobs in its namespace",
+    )
+    add(
         "--match",
         metavar="TEXT",
         action="append",
@@ -212,13 +221,17 @@ def make_parser() -> argparse.ArgumentParser:
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = make_parser()
     options = parser.parse_args(arguments)
+    others = [name for name, value in vars(options).items() if value and name != "pods"]
+    if options.pods and others:
+        option = others[0].replace("_", "-")
+        parser.error(f"--pods takes no --{option}, because it reads everything from the pods")
     options.service = options.service or read_variable("AGGREGATOR_SERVICE")
     options.is_journal = bool(options.unit or options.kernel)
     if not all(text.strip() and "\n" not in text for text in options.match):
         parser.error("--match needs text from one line, such as --match FAILED; repeat it for several")
     if not all(options.unit):
         parser.error("--unit needs the name of a unit")
-    if not options.is_journal and os.isatty(0):
+    if not (options.is_journal or options.pods) and os.isatty(0):
         parser.error("pipe a log into this command, or read the journal with --unit or --kernel")
     return options
 

@@ -1,0 +1,191 @@
+"""Follows the pods, Jobs and events of a namespace, and reports each new kill once.
+
+An object shows its kill again with each later change. So the reader remembers the kills of each object for as long as
+that object exists. It stores nothing on disk: the kills in its first list are remembered without a report.
+"""
+
+import copy
+import os
+import threading
+import time
+from collections.abc import Callable, Iterable
+from http import HTTPStatus
+from http.client import HTTPException
+from itertools import islice
+
+from aggregator.client.client import Client
+from aggregator.client.deployment.announcement import EXEC_VARIABLE
+from aggregator.reporters.follow.journal_tail import warn
+from aggregator.reporters.pods import kills
+from aggregator.reporters.pods.api import EVENTS, JOBS, PODS, Api, NotInPod, Object, Refused, Resource
+from aggregator.reporters.pods.kills import Kill
+
+FIRST_PAUSE, LONGEST_PAUSE = 0.5, 8.0  # seconds between two requests
+FLUSH_SECONDS = 5.0
+KEPT_KILLS = 64  # A container in a crash loop adds a kill to its pod with each restart.
+
+_FINDERS: dict[Resource, Callable[[Object], Iterable[Kill]]] = {
+    PODS: kills.find_pod_kills,
+    JOBS: kills.find_job_kills,
+    EVENTS: kills.find_event_kills,
+}
+
+
+def follow_pods(client: Client, is_stopped: Callable[[], bool]) -> int:
+    """Return the exit status."""
+    try:
+        api = Api()
+    except NotInPod as error:
+        warn(str(error))
+        return 1
+    # An `exec` around this process must not take the release of a pod for the release of its command.
+    os.environ.pop(EXEC_VARIABLE, None)
+    reporter = _Reporter(client, api)
+    watchers = [_Watcher(api, resource, reporter.report) for resource in _FINDERS]
+    threads = [threading.Thread(target=each.run, daemon=True) for each in watchers]
+    for thread in threads:
+        thread.start()
+    while not is_stopped():
+        time.sleep(FIRST_PAUSE)
+        if not all(thread.is_alive() for thread in threads):
+            return 1
+    return 0
+
+
+class _Watcher:
+    """Lists one resource, and then watches it. It lists again only if the server has forgotten the position."""
+
+    def __init__(
+        self, api: Api, resource: Resource, report: Callable[[Resource, Object, Kill], None]
+    ) -> None:
+        self._api, self._resource, self._report = api, resource, report
+        self._counts: dict[str, dict[str, int]] = {}  # by the id of an object, and the key of a kill
+        self._version = ""
+        self._has_listed = False
+        self._problem = ""  # The user has been told of this problem.
+
+    def run(self) -> None:
+        """Return only if the pods have never been readable for lack of rights. A running reader would look healthy."""
+        pause, last_status = FIRST_PAUSE, None
+        while True:
+            try:
+                self.follow()
+                pause, last_status = FIRST_PAUSE, None
+            except (OSError, HTTPException, ValueError) as error:
+                status = error.status if isinstance(error, Refused) else None
+                pause = min(2 * pause, LONGEST_PAUSE) if self._problem else FIRST_PAUSE
+                self._version = "" if status else self._version
+                # A server that is starting refuses all accounts for a moment.
+                may_pass = status == HTTPStatus.FORBIDDEN and self._has_listed and status != last_status
+                if may_pass:
+                    pause = LONGEST_PAUSE / 2
+                elif status != HTTPStatus.GONE:
+                    self._warn(str(error) or type(error).__name__)
+                if status == HTTPStatus.FORBIDDEN and self._resource == PODS and not self._has_listed:
+                    time.sleep(FIRST_PAUSE)  # The other watchers may also have rights to name.
+                    return
+                last_status = status
+            time.sleep(pause)
+
+    def follow(self) -> None:
+        """Follow the resource until the server ends the watch."""
+        if not self._version:
+            self._list()
+        for change, item in self._api.watch(self._resource, self._version):
+            if change != "BOOKMARK":
+                self._take(item)
+            if change == "DELETED":
+                self._counts.pop(item["metadata"]["uid"], None)
+            self._version = item["metadata"]["resourceVersion"]
+            self._note_success()
+        self._note_success()
+
+    def _list(self) -> None:
+        gone, version = set(self._counts), ""
+        for page in self._api.list_pages(self._resource):
+            version = page["metadata"]["resourceVersion"]
+            for item in page.get("items") or ():
+                gone.discard(item["metadata"]["uid"])
+                self._take(item)
+        for uid in gone:
+            del self._counts[uid]
+        if not self._has_listed:
+            warn(f"following {self._resource.name} in the namespace {self._api.namespace}")
+        self._version, self._has_listed = version, True
+
+    def _take(self, item: Object) -> None:
+        for kill in _FINDERS[self._resource](item):
+            counts = self._counts.setdefault(item["metadata"]["uid"], {})
+            if kill.key not in counts and kill.times > 1 and kills.is_recreated(item):
+                counts[kill.key] = kill.times - 1
+            added = kill.times - counts.get(kill.key, 0)
+            if added <= 0:
+                continue
+            if self._has_listed:
+                self._report(self._resource, item, kill._replace(times=added))
+            counts[kill.key] = kill.times
+            for key in list(islice(counts, max(0, len(counts) - KEPT_KILLS))):
+                del counts[key]
+
+    def _warn(self, problem: str) -> None:
+        if problem != self._problem:
+            warn(f"cannot follow {self._resource.name}: {problem}")
+        self._problem = problem
+
+    def _note_success(self) -> None:
+        if self._problem:
+            warn(f"following {self._resource.name} again")
+        self._problem = ""
+
+
+class _Reporter:
+    def __init__(self, client: Client, api: Api) -> None:
+        self._client, self._api = client, api
+        self._lock = threading.Lock()  # Each report has its own settings.
+
+    def report(self, resource: Resource, item: Object, kill: Kill) -> None:
+        name, host, pod = item["metadata"]["name"], "", item
+        if resource == JOBS:
+            pod = kills.read_object(item, "spec", "template")
+        elif resource == EVENTS:
+            name, host = (
+                item["involvedObject"]["name"],
+                kills.read_object(item, "source").get("host", ""),
+            )
+            pod = self._api.get(PODS, name) or {}
+        program = kills.describe_program(pod, kill.container)
+        tags = {
+            "job" if resource == JOBS else "pod": name,
+            "namespace": self._api.namespace,
+            "container": program.container,
+            "memory_limit": program.memory_limit,
+        }
+        self._send(program, kill, tags, kills.read_object(pod, "spec").get("nodeName") or host)
+
+    def _send(self, program: kills.Program, kill: Kill, tags: dict[str, str], host: str) -> None:
+        client, service = self._client, program.service
+        subject = service if service == program.container else f"{program.container} ({service})"
+        with self._lock:
+            settings = copy.copy(client.settings)
+            settings.release, settings.environment = program.release, program.environment
+            client.configure(settings)
+            client.report(
+                kill.reason,
+                f"{subject} {kill.ending}",
+                kill.times,
+                service=service,
+                severity=kill.severity,
+                context={"tags": tags},
+                logs=[kill.detail] if kill.detail and settings.log_lines else (),
+                place=(
+                    *tags.values(),
+                    kill.key,
+                ),  # The kills of different pods stay separate occurrences.
+                ended=True,
+                is_foreign=True,
+                is_from_elsewhere=True,
+                other_host=host,
+            )
+            client.worker.flush(
+                FLUSH_SECONDS
+            )  # The server holds further changes, so no queue grows here.

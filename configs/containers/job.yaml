@@ -22,7 +22,10 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
           env:
+            - name: AGGREGATOR_SERVICE    # pod-kills.yaml reports the kills of this pod under the same service.
+              value: train
             - name: AGGREGATOR_INVITATION
-              valueFrom: {secretKeyRef: {name: error-aggregator-light, key: invitation}}
+              valueFrom:                  # Without the secret, the worker runs, but its errors are not delivered.
+                secretKeyRef: {name: error-aggregator-light, key: invitation, optional: true}
             - name: AGGREGATOR_NODE_NAME  # The default is the pod's name, which does not identify a faulty machine.
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}

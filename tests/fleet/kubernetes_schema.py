@@ -19,6 +19,9 @@ EXTRACT = Path(__file__).with_suffix(".json")
 SOURCE = "kubernetes_validate/kubernetes-json-schema/v1.29.0-local-strict/_definitions.json"
 KINDS = {
     ("v1", "Service"): "io.k8s.api.core.v1.Service",
+    ("v1", "ServiceAccount"): "io.k8s.api.core.v1.ServiceAccount",
+    ("rbac.authorization.k8s.io/v1", "Role"): "io.k8s.api.rbac.v1.Role",
+    ("rbac.authorization.k8s.io/v1", "RoleBinding"): "io.k8s.api.rbac.v1.RoleBinding",
     ("apps/v1", "Deployment"): "io.k8s.api.apps.v1.Deployment",
     ("apps/v1", "StatefulSet"): "io.k8s.api.apps.v1.StatefulSet",
     ("batch/v1", "Job"): "io.k8s.api.batch.v1.Job",

@@ -42,7 +42,9 @@ def test_renewal_applies_both_secrets_unless_invite_fails():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["full-nodes.yaml", "light-sidecar.yaml", "kubernetes.yaml"])
+@pytest.mark.parametrize(
+    "name", ["full-nodes.yaml", "light-sidecar.yaml", "kubernetes.yaml", "pod-kills.yaml"]
+)
 def test_pod_fits_the_level_restricted_or_names_the_level_that_it_needs(name):
     pod = read_manifests(name)[-1]["spec"]["template"]["spec"]
     for container in (*pod.get("initContainers", ()), *pod["containers"]):
@@ -52,7 +54,11 @@ def test_pod_fits_the_level_restricted_or_names_the_level_that_it_needs(name):
         assert rights["seccompProfile"] == {"type": "RuntimeDefault"}
         assert rights["allowPrivilegeEscalation"] is False
         assert rights["capabilities"] == {"drop": ["ALL"]}
-    forbidden = {key for volume in pod["volumes"] for key in volume} - {"name", "emptyDir", "secret"}
+    forbidden = {key for volume in pod.get("volumes", ()) for key in volume} - {
+        "name",
+        "emptyDir",
+        "secret",
+    }
     assert bool(forbidden) == ("enforce=privileged" in (EXAMPLES / name).read_text())
 
 

@@ -224,6 +224,9 @@ class _Command:
         """Report how the command has ended, if it has failed."""
         reported_status = take_status(self._variables[REPORTED])
         shown = take_names(self._variables[SHOWN])
+        if self._stopped_at and self.status == -signal.SIGTERM:
+            # uvicorn ends by this signal even if its shutdown has failed, so the output decides.
+            self.status = as_exit_status(self.status)
         is_stopped = _was_stopped(self.status, self._unit)
         if not (self.status or (self._terminations and _is_in_slurm())):
             return

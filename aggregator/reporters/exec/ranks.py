@@ -6,6 +6,8 @@ But `srun` relays their standard error, so each rank prints a line about the end
 
 import os
 import re
+import shutil
+from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
@@ -14,11 +16,12 @@ from aggregator.client.exit_status import REPORTED
 from aggregator.client.private_node.directory import has_private_node, is_private_socket
 from aggregator.output.slurm import End, read_notice
 from aggregator.reporters.ending import name_program
-from aggregator.reporters.exec.relay import print_line
+from aggregator.reporters.exec.relay import RANK_MARK, print_line
 
-_SETTLED = ", which the outer exec need not report"
+MAX_RANKS = 10_000  # The output that is kept has fewer lines.
 _ENDS = "|".join(each.value for each in End)
-_LINE = re.compile(rf"aggregator exec: rank (\d{{1,9}}) ({_ENDS}){_SETTLED}")
+_LINE = re.compile(rf"aggregator exec: rank (\d{{1,9}}) ({_ENDS}){RANK_MARK}")
+_ROUTINE = re.compile(r"srun: (?!error: |fatal: )")
 _REDIRECTS = re.compile(r"-[oe]|--(?:output|error)\b")
 
 
@@ -34,7 +37,7 @@ def _is_rank() -> bool:
 
 def tell_outer_exec(end: End) -> None:
     if _is_rank():
-        print_line(f"rank {os.environ.get('SLURM_PROCID', '0')} {end.value}{_SETTLED}")
+        print_line(f"rank {os.environ.get('SLURM_PROCID', '0')} {end.value}{RANK_MARK}")
 
 
 class Settled(NamedTuple):
@@ -44,13 +47,23 @@ class Settled(NamedTuple):
     has_all_exits: bool  # Each rank that has exited with an error has also judged that exit.
 
 
-def find_settled(arguments: Sequence[str], lines: Sequence[str]) -> Settled:
-    if _hides_ranks(arguments):
-        return Settled({End.EXIT, End.TIME_LIMIT}, has_all_exits=True)
+def find_settled(
+    arguments: Sequence[str], lines: Sequence[str], has_heard_rank: bool = False
+) -> Settled:
+    """`has_heard_rank`: a rank has printed its line, which may be older than `lines`."""
+    notices = [each for each in map(read_notice, lines) if each and each.tasks]
+    if _hides_ranks(arguments):  # If no task has ended, `srun` has failed before it started any rank.
+        return Settled({End.EXIT, End.TIME_LIMIT}, has_all_exits=bool(notices))
     told = [found for found in map(_search, lines) if found]
-    ranks = {int(found[1]) for found in told}
-    exits = (each for each in map(read_notice, lines) if each and each.end is End.EXIT)
-    has_all = bool(told) and all(ranks.issuperset(span) for each in exits for span in each.ranks)
+    # Each step of a script numbers its ranks from 0, so the exits of a rank are counted.
+    exits = Counter(
+        rank
+        for each in notices
+        if each.end is End.EXIT
+        for span in each.ranks
+        for rank in span[:MAX_RANKS]
+    )
+    has_all = bool(told or has_heard_rank) and exits <= Counter(int(found[1]) for found in told)
     return Settled({End(found[2]) for found in told}, has_all)
 
 
@@ -59,18 +72,19 @@ def remove_rank_lines(lines: Sequence[str]) -> list[str]:
     return [line for line in lines if not _search(line)]
 
 
-def find_later_lines(lines: Sequence[str]) -> Sequence[str]:
-    """Return what a script has printed after its last step had ended."""
-    ends = (n for n, line in enumerate(lines) if "srun: " in line or _search(line) or read_notice(line))
-    return lines[max(ends, default=len(lines)) + 1 :]
+def find_later_lines(lines: Sequence[str]) -> list[str]:
+    """Return what follows the last line of a rank, without the lines in which Slurm only says that a step has ended."""
+    start = max((n + 1 for n, line in enumerate(lines) if _search(line)), default=0)
+    return [line for line in lines[start:] if not read_notice(line) and not _ROUTINE.search(line)]
 
 
 def _search(line: str) -> re.Match[str] | None:
-    return _LINE.search(line) if _SETTLED in line else None
+    return _LINE.search(line) if RANK_MARK in line else None
 
 
 def _hides_ranks(arguments: Sequence[str]) -> bool:
     """With `srun --output=FILE aggregator exec`, the lines of the ranks go to that file."""
     words = [os.path.basename(each) if each.startswith(("/", ".")) else each for each in arguments]
     inner = next((n for n, pair in enumerate(pairwise(words)) if pair == ("aggregator", "exec")), 0)
-    return any(map(_REDIRECTS.match, words[:inner])) and name_program(arguments) == "srun"
+    is_redirected = any(map(_REDIRECTS.match, words[:inner]))
+    return is_redirected and name_program(arguments) == "srun" and bool(shutil.which(arguments[inner]))

@@ -31,6 +31,7 @@ READ_BYTES = 64 * 1024
 OUTPUT, ERRORS = 1, 2
 # Without a descriptor that signals the end of the command, the relay checks the command at this interval.
 CHECK_MILLISECONDS = 200
+RANK_MARK = ", which the outer exec need not report"  # See `ranks`.
 DATED_READS = 200  # The relay remembers the times of this many reads from each output.
 
 
@@ -45,6 +46,7 @@ class Relay:
         self._reads = {target: deque[tuple[float, int]](maxlen=DATED_READS) for target in self.tails}
         self.silence: SilenceWatcher | None = None
         self.listener: DeploymentListener | None = None
+        self.has_heard_rank = False
         self.last_target = ERRORS  # The command has written its latest bytes to this output.
         self.write_error = ""  # why standard output is incomplete
         self.stdout: int | None = None  # the argument for `Popen`
@@ -143,6 +145,7 @@ class Relay:
         if data:
             self.last_target = target
             self._reads[target].append((time.time(), len(data)))
+            self.has_heard_rank = self.has_heard_rank or RANK_MARK.encode() in data
         if self.silence and data:
             self.silence.note_output(target)
         try:

@@ -10,28 +10,42 @@ from collections.abc import Sequence
 
 from aggregator.client.exit_status import BY_SIGNAL, as_exit_status
 from aggregator.output.failure import Failure
-from aggregator.output.launchers import follows_kill, is_launcher
+from aggregator.output.launchers import follows_kill, is_cut_off, is_launcher
 from aggregator.output.raised import Raised
 from aggregator.output.ranks import separate_ranks
 from aggregator.output.traces import find_traces
 from aggregator.reporters.job import Job
 
-# An earlier stack trace was logged by a program that went on. A later one may have coincided with the stop.
+# A stack trace from this long before the signal may have ended the program. An earlier one was only logged.
 RECENT_SECONDS = 2.0
+LAG_SECONDS = 0.1  # A signal to a whole group may reach the command before `exec` notices it.
 CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
 
 # A handler raises one of these exceptions, or cancels a task, to end the program.
 _STOP_TYPE = re.compile(
-    r"(?:Signal|SIGTERM|Sig[Tt]erm|Interrupt|Cancell?|Terminat|Shutdown|Preempt|GracefulExit|SystemExit)"
+    r"(?:Signal|SIGTERM|Sig[Tt]erm|Interrupt|Cancell?|Terminat|Shutdown|Preempt|Exit|Abort)"
     r"(?:e|ed|ion|ation)?(?:Received|Request|Requested)?(?:Error|Exception)?$"
 )
-_STOP_MESSAGE = re.compile(r"(?i)\bsigterm\b|\b(?:received|caught|got) (?:\w{1,20} ){0,2}signal\b")
+_STOP_MESSAGE = re.compile(
+    r"(?i)\bsigterm\b|\b(?:received|caught|got) (?:\w{1,20} ){0,2}signal\b"
+    r"|Event loop stopped before Future completed|terminated abruptly"
+)
+# Such a message is about something that has failed, even if it mentions the signal.
+_FAILURE = re.compile(
+    r"(?i)\b(?:could not|cannot|failed to|unable to|is not defined|has no attribute)\b"
+)
 _CRASH = re.compile("|".join(each.name for each in CRASHES))
-_KILL = re.compile(r"SIGKILL|\bKilled\b")
+_KILL = re.compile(r"SIGKILL|\bKilled\b|terminated abruptly")
+
+
+def find_stop_start(status: int, stopped_at: float) -> float:
+    """Return the time from which output belongs to the stop. With the status of SIGTERM, the command ran until then."""
+    has_run_on = as_exit_status(status) == BY_SIGNAL + signal.SIGTERM
+    return stopped_at - (LAG_SECONDS if has_run_on else RECENT_SECONDS)
 
 
 def has_failed_in_stop(job: Job, recent: Failure) -> bool:
-    """`recent` was read from the output since `RECENT_SECONDS` before the SIGTERM."""
+    """`recent` was read from the output since `find_stop_start`."""
     number = as_exit_status(job.status) - BY_SIGNAL
     raised = recent.trace.raised if recent.trace else None
     was_killed = job.was_killed or bool(raised and _KILL.search(raised.message))
@@ -54,10 +68,9 @@ def cut_after_bug(lines: Sequence[str]) -> Sequence[str]:
 
 
 def _is_about_stop(raised: Raised) -> bool:
-    if _CRASH.search(f"{raised.type}: {raised.message}"):
+    text = f"{raised.type}: {raised.message}"
+    if _CRASH.search(text):
         return False
-    return (
-        is_launcher(raised)
-        or follows_kill(f"{raised.type}: {raised.message}")
-        or bool(_STOP_TYPE.search(raised.type) or _STOP_MESSAGE.search(raised.message))
-    )
+    if is_launcher(raised) or is_cut_off(raised) or _STOP_TYPE.search(raised.type):
+        return True
+    return not _FAILURE.search(text) and (follows_kill(text) or bool(_STOP_MESSAGE.search(text)))

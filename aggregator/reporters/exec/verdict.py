@@ -42,7 +42,7 @@ class Verdict:
             failure = failure._replace(reason=run.problem, trace=None, logs=[*failure.logs, run.problem])
         self._failure = failure
         self._end = find_end(self._job, failure, run.terminated_at)
-        self._settled = ranks.find_settled(self._job.arguments, self._job.output)
+        self._settled = ranks.find_settled(self._job.arguments, self._job.output, relay.has_heard_rank)
 
     def report_kill(self) -> End | None:
         """Report only a kill by Slurm."""
@@ -63,11 +63,14 @@ class Verdict:
             return failed
         if kill := self.report_kill():
             return kill
-        failure = None if is_stopped else self._leave_out_stop()
+        failure = None if is_stopped else self._leave_out_stop(shown)
         if failure is None:
             return End.CLEAN_UP
+        later = self._read_after_ranks() if self._relay.has_heard_rank else None
         if self._settled.has_all_exits:
-            self._report_second(self._read_after_ranks(), shown)
+            self._report_second(later, shown)
+        elif later and (later.trace or later.reason):  # A later step has failed without a report.
+            self._report(later)
         elif reported_status:
             last_output = self._relay.read_lines(OUTPUT) if self._relay.last_target == OUTPUT else []
             self._report_second(failure, shown, last_output)
@@ -76,17 +79,19 @@ class Verdict:
             self._report(rest or failure, is_counted=not rest)
         return failed
 
-    def _leave_out_stop(self) -> Failure | None:
+    def _leave_out_stop(self, shown: Sequence[str]) -> Failure | None:
         """Return None if the command was only stopped or cancelled."""
         if not self._run.stopped_at:
             return None if self._end is End.CANCELLED else self._failure
         # If one rank has crashed, the others may wait for it until somebody cancels the job.
-        since = 0.0 if has_failed_task(self._job.output) else self._run.stopped_at - stop.RECENT_SECONDS
+        start = stop.find_stop_start(self._job.status, self._run.stopped_at)
+        since = 0.0 if has_failed_task(self._job.output) else start
         errors, output = (
             stop.cut_after_bug(self._relay.read_lines(each, since)) for each in (ERRORS, OUTPUT)
         )
         recent = self._read(errors, output)
-        if not stop.has_failed_in_stop(self._job, recent):
+        unreported = leave_out_shown(recent, shown, self._job.status) or Failure("", None, [])
+        if not stop.has_failed_in_stop(self._job, unreported):
             return None
         is_same = (
             recent.trace and self._failure.trace and recent.trace.lines == self._failure.trace.lines

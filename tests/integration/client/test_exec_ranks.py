@@ -4,7 +4,6 @@ import sys
 
 import pytest
 
-from aggregator.output.slurm import End
 from aggregator.reporters.exec.ranks import find_settled
 from tests import forked
 from tests.integration.fake_node import FakeNode
@@ -81,15 +80,33 @@ def test_outer_exec_reports_for_a_rank_that_has_not_and_for_its_own_script(tmp_p
     ]
 
 
+@pytest.mark.long
+def test_later_step_is_reported_and_an_early_crash_is_not_repeated(tmp_path):
+    step = [*slurm.trace("ValueError: no score"), "srun: error: cn0: task 0: Exited with exit code 1"]
+    (tmp_path / "job.sh").write_text('"$@"')
+    assert run_ranks(tmp_path, CRASH, step, outer=("sh", "job.sh"))[2:] == [
+        "ValueError: no score in fit.fit"
+    ]
+    refused = ["srun: error: Unable to create step for job 7: Memory required by task is not available"]
+    assert "Unable to create step" in run_ranks(tmp_path, CRASH, refused, outer=("sh", "job.sh"))[2]
+    assert run_ranks(tmp_path, CRASH, [f"epoch {n}" for n in range(6_000)]) == [BUG_TITLE] * 2
+
+
 @pytest.mark.parametrize(
-    ("command", "is_left_to_ranks"),
+    ("command", "has_run", "is_left_to_ranks"),
     [
-        ("srun -o rank-%t.log aggregator exec -- fit", True),
-        ("srun --error=log /opt/bin/aggregator exec -- fit", True),
-        ("srun --exclusive aggregator exec -- fit --output model", False),
-        ("srun -o rank-%t.log fit", False),
+        ("srun -o rank-%t.log ./aggregator exec -- fit", True, True),
+        ("srun --error=log ./aggregator exec -- fit", True, True),
+        ("srun -o absent/rank-%t.log ./aggregator exec -- fit", False, False),
+        ("srun -o rank-%t.log /absent/aggregator exec -- fit", True, False),
+        ("srun --exclusive ./aggregator exec -- fit --output model", True, False),
+        ("srun -o rank-%t.log fit", True, False),
     ],
 )
-def test_ranks_with_their_own_log_files_are_trusted_to_report(command, is_left_to_ranks):
-    settled = find_settled(command.split(), [])
-    assert settled.has_all_exits == (End.TIME_LIMIT in settled.ends) == is_left_to_ranks
+def test_ranks_with_their_own_log_files_are_trusted_to_report(
+    tmp_path, monkeypatch, command, has_run, is_left_to_ranks
+):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "aggregator").touch(0o700)
+    lines = [slurm.tasks("Exited with exit code 1")] if has_run else []
+    assert find_settled(command.split(), lines).has_all_exits == is_left_to_ranks

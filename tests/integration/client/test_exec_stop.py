@@ -63,6 +63,16 @@ def test_stack_trace_that_was_logged_long_before_the_stop_is_no_error(tmp_path):
 
 
 @pytest.mark.long
+def test_bug_in_a_shutdown_that_ends_by_the_signal_counts_once(tmp_path):
+    handler = "shut_down(); signal.signal(number, signal.SIG_DFL); os.kill(os.getpid(), number)"
+    logs = "def shut_down():\n    try: {}['rye']\n    except KeyError: logging.exception('no shutdown')"
+    expected = 143, ["KeyError: 'rye' in mill.shut_down"]
+    assert stop_worker(tmp_path, handler, before=f"import logging\n{logs}") == expected
+    with_library = f"import logging, aggregator; aggregator.install()\n{logs}"
+    assert stop_worker(tmp_path, "shut_down(); sys.exit(143)", before=with_library) == expected
+
+
+@pytest.mark.long
 def test_unit_and_scheduled_job_outside_slurm_are_judged_by_their_status(tmp_path):
     failed = 3, ["mill.py failed with status 3"]
     assert stop_worker(tmp_path, "sys.exit(3)", launcher=AS_UNIT) == failed
@@ -83,6 +93,10 @@ def judge(lines, status=1, ran_out_of_memory=False):
         "lightning.pytorch.utilities.exceptions.SIGTERMException",
         "ShutdownRequested",
         "GracefulExit",
+        "ServiceExit",
+        "AbortError: The operation was aborted",
+        "RuntimeError: Event loop stopped before Future completed.",
+        "BrokenProcessPool: A process in the process pool was terminated abruptly",
         "InterruptedError: [Errno 4] Interrupted system call",
         "RuntimeError: received a termination signal",
         "RuntimeError: DataLoader worker (pid 7) is killed by signal: Terminated.",
@@ -98,6 +112,8 @@ def test_exception_about_the_signal_is_no_error(exception):
     "exception",
     [
         "KeyError: 'signal'",
+        "RuntimeError: could not save the checkpoint after SIGTERM",
+        "NameError: name 'SIGTERM' is not defined",
         "RuntimeError: cannot schedule new futures after shutdown",
         "SignalProcessingError: the filter is unstable",
         "OSError: [Errno 28] No space left on device",

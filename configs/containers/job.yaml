@@ -25,7 +25,11 @@ spec:
             - name: AGGREGATOR_SERVICE    # pod-kills.yaml reports the kills of this pod under the same service.
               value: train
             - name: AGGREGATOR_INVITATION
-              valueFrom:                  # Without the secret, the worker runs, but its errors are not delivered.
-                secretKeyRef: {name: error-aggregator-light, key: invitation, optional: true}
+              value: /etc/error-aggregator-light/invitation
             - name: AGGREGATOR_NODE_NAME  # The default is the pod's name, which does not identify a faulty machine.
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          volumeMounts:
+            - {name: invitation, mountPath: /etc/error-aggregator-light, readOnly: true}
+      volumes:
+        - name: invitation                # Without the secret, the worker runs, and `exec` warns in its log.
+          secret: {secretName: error-aggregator-light, optional: true}

@@ -48,6 +48,7 @@ def follow_pods(client: Client, is_stopped: Callable[[], bool]) -> int:
     while not is_stopped():
         time.sleep(FIRST_PAUSE)
         if not all(thread.is_alive() for thread in threads):
+            warn("cannot go on without the list of pods")
             return 1
     return 0
 
@@ -153,14 +154,16 @@ class _Reporter:
                 kills.read_object(item, "source").get("host", ""),
             )
             pod = self._api.get(PODS, name) or {}
+        host = kills.read_object(pod, "spec").get("nodeName") or host
         program = kills.describe_program(pod, kill.container)
         tags = {
             "job" if resource == JOBS else "pod": name,
             "namespace": self._api.namespace,
             "container": program.container,
-            "memory_limit": program.memory_limit,
+            "memory_limit": program.memory_limit if pod else "",
+            "machine": host,  # An issue shows the tags, but counts the kill for the reader's node.
         }
-        self._send(program, kill, tags, kills.read_object(pod, "spec").get("nodeName") or host)
+        self._send(program, kill, {name: text for name, text in tags.items() if text}, host)
 
     def _send(self, program: kills.Program, kill: Kill, tags: dict[str, str], host: str) -> None:
         client, service = self._client, program.service

@@ -69,6 +69,12 @@ def test_manifest_is_valid_by_the_schemas_of_kubernetes(name):
         assert find_violations(manifest) == []
 
 
+def test_job_starts_without_its_secret():
+    (job,) = read_manifests("job.yaml")
+    assert [each["secret"]["optional"] for each in job["spec"]["template"]["spec"]["volumes"]] == [True]
+    assert "secretKeyRef" not in str(job)
+
+
 def test_schemas_refuse_a_misspelled_field_and_a_wrong_type():
     (job,) = read_manifests("light-sidecar.yaml")
     (sidecar,) = job["spec"]["template"]["spec"]["initContainers"]

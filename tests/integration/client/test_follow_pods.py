@@ -152,7 +152,8 @@ def test_reader_reports_each_new_kill_once_with_its_pod(tmp_path, start_reader):
             "mill-a",
         ),
     ]
-    assert {each["context"]["tags"]["memory_limit"] for each in node.records} == {"2Gi"}
+    tags = [each["context"]["tags"] for each in node.records]
+    assert {(each["machine"], each["memory_limit"]) for each in tags} == {("gpu-7", "2Gi")}
     assert "sourdough" not in str(node.records)
 
 

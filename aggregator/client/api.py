@@ -55,13 +55,14 @@ def install(
     tags: Mapping[str, object] | None = None,
     ignore: Iterable[type[BaseException] | str] | None = None,
     own_code: Iterable[str] | None = None,
+    source_lines: bool | None = None,
 ) -> None:
     """Report uncaught exceptions, logged errors, and errors that a framework catches.
 
     A second call changes the settings.
 
     The variables `AGGREGATOR_SERVICE`, `_RELEASE`, `_ENVIRONMENT`, `_SOCKET`, `_SPOOL`, `_ON_ABSENT`, `_LOG_LINES`,
-    `_STACK_TRACE`, `_HOST`, `_IGNORE` and `_OWN_CODE` supply the arguments that you omit.
+    `_STACK_TRACE`, `_SOURCE_LINES`, `_HOST`, `_IGNORE` and `_OWN_CODE` supply the arguments that you omit.
 
     service, release   the name of the program (default: its file name) and its version
     environment        where it runs, such as "production" or "staging"
@@ -75,7 +76,8 @@ def install(
                        nothing on disk
     log_lines          number of recent log lines to send with an error; default 100, at most 1,000
     stack_trace        False: no frames leave the process
-    with_variables     True: also send your own functions' local variables and nearby lines, without secrets.
+    source_lines       False: do not send the three lines before and after the failing line of your own function
+    with_variables     True: also send your own functions' local variables, without secrets.
                        If the program is installed like a library, this applies to the innermost three frames
     env_allow          names of environment variables that may be sent; variables that look like secrets are never sent
     host               a name to send instead of the host name; "pseudonym" generates a stable name
@@ -100,6 +102,7 @@ def install(
             from aggregator.client.hosts.startup import start_client
 
             _client = start_client(settings)
+        settings.installed_at = _client.settings.installed_at  # A second call loads no code again.
         _client.configure(settings)
         note_installer(install)
     except Exception as error:  # the program must start without us

@@ -63,7 +63,10 @@ class Builder:
         self._home = ""
         self._secrets: list[str] = []  # the values of secret variables
         self._redact_line = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.LOG_LINE_CHARS))
-        self._snippet = lru_cache(SNIPPETS_KNOWN)(self._read_snippet)
+        # A program that has been running since release 0.23.0 or earlier lacks these attributes.
+        self._with_source: bool = getattr(settings, "source_lines", settings.with_variables)
+        self._installed_at: float = getattr(settings, "installed_at", float("inf"))
+        self._snippets: dict[tuple[int, int], tuple[CodeType, Map]] = {}
         self._redact_name = lru_cache(NAMES_KNOWN)(partial(self._redact, chars=limits.NAME_CHARS))
         self._redact_format = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.NAME_CHARS))
         self._thread_context = lru_cache(NAMES_KNOWN)(self._describe_thread)
@@ -142,16 +145,8 @@ class Builder:
     def _exception(self, taken: ExceptionSnapshot) -> Map:
         places = [frame for frame in taken.frames if not is_own(frame[0])]
         frames = [self._frame(*place) for place in places]
-        # the lines around a failure show values too, so they need the same consent
-        if self.settings.with_variables:
-            own = [
-                at
-                for at, frame in enumerate(frames)
-                if frame["source"] and (frame.get("in_app", True) or "variables" in frame)
-            ]
-            for at in own[-1:]:
-                code, line = places[at][:2]
-                frames[at] = frames[at] | self._snippet(code.co_filename, code, line)
+        if self._with_source:
+            self._add_snippet(frames, places)
         exception: Map = {
             "type": taken.type.__qualname__[: limits.NAME_CHARS],
             "module": str(taken.type.__module__)[: limits.NAME_CHARS],
@@ -191,12 +186,27 @@ class Builder:
         self._frames[id(code), line] = (code, frame)
         return frame
 
-    def _read_snippet(self, file: str, code: CodeType, line: int) -> Map:
-        """Only lines of the failing function, because constants around it may be secrets.
+    def _add_snippet(self, frames: list[Map], places: Sequence[tuple[CodeType, int, Any, Any]]) -> None:
+        """Give the innermost frame of the program the lines around it."""
+        for at in range(len(frames) - 1, -1, -1):
+            frame = frames[at]
+            if frame["source"] and (frame.get("in_app", True) or "variables" in frame):
+                frames[at] = frame | self._recall_snippet(places[at][0], places[at][1])
+                return
 
-        `file` is for the cache: equal functions of two files have equal code.
-        """
-        if code.co_name == "<module>":
+    def _recall_snippet(self, code: CodeType, line: int) -> Map:
+        """The key is an id, because hashing a code object is slow, and equal functions of two files are equal."""
+        known = self._snippets.get((id(code), line))
+        if known is None:
+            if len(self._snippets) >= SNIPPETS_KNOWN:
+                self._snippets.clear()
+            known = self._snippets[id(code), line] = code, self._read_snippet(code, line)
+        return known[1]
+
+    def _read_snippet(self, code: CodeType, line: int) -> Map:
+        """Only lines of the failing function, because constants around it may be secrets."""
+        file = code.co_filename
+        if code.co_name == "<module>" or _has_changed(file, self._installed_at):
             return {}
         last = max(end or 0 for _, end, _, _ in code.co_positions())
         start, stop = max(line - SNIPPET_LINES, code.co_firstlineno), min(line + SNIPPET_LINES, last)
@@ -244,10 +254,10 @@ class Builder:
             self._redact_line,
             self._redact_name,
             self._redact_format,
-            self._snippet,
             self._thread_context,
         ):
             cache.cache_clear()
+        self._snippets.clear()
 
     def _redact(self, text: str, chars: int) -> str:
         """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""
@@ -270,6 +280,14 @@ class Builder:
 def _read_statement(file: str, line: int) -> str:
     text = linecache.getline(file, line).strip()
     return join_statement(text, linecache.getlines(file)[line:]) if is_unfinished(text) else text
+
+
+def _has_changed(file: str, since: float) -> bool:
+    """Whether a deploy may have replaced the file. Deploys often preserve `st_mtime`, but cannot set `st_ctime`."""
+    try:
+        return os.stat(file).st_ctime > since
+    except (OSError, ValueError):  # The lines of a notebook or a zip file come from memory.
+        return False
 
 
 def is_own(code: CodeType) -> bool:

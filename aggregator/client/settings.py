@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import sys
+import time
 
 from aggregator import limits
 from aggregator.client.aliases import ARGUMENTS
@@ -54,7 +55,7 @@ class Settings:
     """See `api.install`. They do not change: if `install()` is called again, it makes new ones."""
 
     # A slot is not part of `vars()`, which a child process passes to `install()` as arguments.
-    __slots__ = ("__dict__", "is_service_named")
+    __slots__ = ("__dict__", "installed_at", "is_service_named")
 
     def __init__(self, environ: Mapping[str, str] = os.environ, **given: Any) -> None:
         for old, new in ARGUMENTS.items():
@@ -83,6 +84,8 @@ class Settings:
         self.log_lines = min(int(lines), limits.LOG_LINES) if lines.isdecimal() else LOG_LINES
         self.stack_trace = read_word(choose("stack_trace", True)) not in NO
         self.with_variables = bool(given.get("with_variables"))
+        self.source_lines = read_word(choose("source_lines", True)) not in NO
+        self.installed_at = time.time()  # The process may not be running a file that has changed since.
         allowed = given.get("env_allow")
         # None: the usual ones
         self.env_allow: tuple[str, ...] | None = None if allowed is None else _names(allowed)

@@ -139,4 +139,5 @@ MOVED: dict[str, list[str]] = {
     "ops.live.steps": ["pulls.doctor_live", "ci.doctor_live", "ops.live.run"],
     "store.classifier": ["pulls.classifier"],
     "store.store": ["store.count_tables"],
+    "web.stack": ["api.words.stack"],
 }

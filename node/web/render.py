@@ -27,8 +27,8 @@ from node.api.words import patterns as pattern_words
 from node.api.words import releases as release_words
 from node.api.words.answers import event_text
 from node.api.words.occurrences import select_common_tags, select_differing_versions
+from node.api.words.stack import source_lines
 from node.web.colours import colour_line
-from node.web.stack import source_lines
 from node.web.times import date_text, sample_time, split_times, starts_of
 
 HERE = Path(__file__).parent

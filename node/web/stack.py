@@ -10,6 +10,7 @@ from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import describe_frame
 from aggregator.signature.frames import APP, place_of
 from aggregator.signature.s1 import is_ci_job
+from aggregator.upgrade.names import serve_old_names
 
 LINKS = {"cause": "Caused by", "context": "While handling", "member": "Contains"}
 # These limits apply until the reader asks for the whole sample.
@@ -72,16 +73,6 @@ def name_libraries(frames: list[Frame], language: str) -> str:
     return ", ".join(packages[:_NAMED_LIBRARIES]) + (", …" if len(packages) > _NAMED_LIBRARIES else "")
 
 
-def source_lines(frame: Frame) -> list[tuple[int, str]]:
-    """The numbered lines of a snippet, without their common indentation and without empty ones at its ends."""
-    lines = [line.expandtabs(4) for line in frame.snippet]
-    filled = [at for at, line in enumerate(lines) if line.strip()]
-    if not filled:
-        return []
-    margin = min(len(lines[at]) - len(lines[at].lstrip()) for at in filled)
-    return [(frame.snippet_start + at, lines[at][margin:]) for at in range(filled[0], filled[-1] + 1)]
-
-
 def advise_on_source(record: ErrorRecord) -> str:
     """How to get the surrounding lines and the variables. The text is empty if the stack trace has either."""
     frames = [frame for each in record.exceptions for frame in each.frames]
@@ -91,10 +82,17 @@ def advise_on_source(record: ErrorRecord) -> str:
         return ""
     if is_from_sdk(record) or language_of(record) != PYTHON:
         return "To see the surrounding lines and the variables, use a Sentry SDK that is set up to send them."
-    missing = "the surrounding lines" if is_hang(record) else "the surrounding lines and the variables"
-    return f"To see {missing}, call `aggregator.install(with_variables=True)`, and then open a new occurrence."
+    if is_hang(record):  # Its frames never have variables.
+        return ""
+    return (
+        "To see the surrounding lines and the variables, call `aggregator.install(with_variables=True)`, "
+        "and then open a new occurrence."
+    )
 
 
 def log_of(record: ErrorRecord, is_whole: bool) -> list[str]:
     fitting = sum(size <= LOG_CHARS for size in accumulate(map(len, reversed(record.logs))))
     return record.logs if is_whole else record.logs[-max(fitting, 1) :]
+
+
+__getattr__ = serve_old_names(__name__)

@@ -1,14 +1,16 @@
 """One error as Markdown, for a chat or a coding agent. Text from programs is exact, and stands only in code."""
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator.counts.release_names import shorten_release
 from aggregator.issues.text.advice import advise
 from aggregator.issues.triage.orders import reason_of
 from aggregator.occurrences.terms import read_tags, read_version_tags
 from aggregator.records.public import is_from_sdk, select_public
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import list_context, trace
+from aggregator.redact import redact_strictly
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.schemas.errors import Detail, LinkRow
 from node.api.words.answers import change_text, literal, reason_text, share_texts
@@ -20,13 +22,14 @@ from node.api.words.links import describe_link, list_changes, write_split_comman
 from node.api.words.occurrences import common_texts
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
+from node.api.words.stack import fold_library_frames, format_source
 
 LOG_LINES = 20
 BLOCK_BYTES = 8_000
 ERRORS = 10  # titles of a merged group
 
 
-def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
+def error_markdown(detail: Detail, *, sdk_variables: bool = True, all_frames: bool = True) -> str:
     """Without `sdk_variables`, the text has only what may leave the fleet."""
     records = [msgspec.convert(each, ErrorRecord) for each in detail.records]
     shown = [select_public(each, everything=sdk_variables) for each in records]
@@ -86,10 +89,12 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         _list_facts(facts),
     ]
     if shown:
-        record = shown[0]
+        record = _redact_source(shown[0])
+        stack = trace(record if all_frames else fold_library_frames(record))
         context = list_context(record)
         blocks = {
-            "Stack trace": _shorten(trace(record) or f"{record.type_name}: {record.message}"),
+            "Stack trace": _shorten(stack or f"{record.type_name}: {record.message}"),
+            "Source": format_source(record),
             "Log": _shorten("\n".join(record.logs[-LOG_LINES:])),
             "Context": truncate(
                 "\n".join(f"{key}: {literal(value)}" for key, value in context.items() if key != "env"),
@@ -99,6 +104,19 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         parts += [f"### {name}\n\n{exact_block(text)}" for name, text in blocks.items() if text]
         parts += filter(None, [advise(record)])
     return "\n\n".join(parts)
+
+
+def _redact_source(record: ErrorRecord) -> ErrorRecord:
+    """Markdown goes to a model's provider or a chat, so its source code also loses keys that have no name."""
+
+    def redact_frame(frame: Frame) -> Frame:
+        snippet = tuple(map(redact_strictly, frame.snippet))
+        return replace(frame, source=redact_strictly(frame.source), snippet=snippet)
+
+    exceptions = [
+        replace(each, frames=list(map(redact_frame, each.frames))) for each in record.exceptions
+    ]
+    return replace(record, exceptions=exceptions)
 
 
 def _describe_link(link: LinkRow) -> str:

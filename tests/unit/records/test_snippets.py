@@ -1,5 +1,6 @@
 """The source around a failing line, from the library or an SDK to the page."""
 
+import os
 import runpy
 
 import msgspec
@@ -9,13 +10,14 @@ from aggregator import limits
 from aggregator.client.build import Builder
 from aggregator.client.capture import Capture
 from aggregator.client.settings import Settings
-from aggregator.records.record import ErrorRecord, Frame, decode, encode
+from aggregator.records.public import select_public
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, decode, encode
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event, shorten
 from aggregator.records.traceback_text import trace
 from aggregator.signature import sign
 from aggregator.steps import finish
-from node.web.stack import source_lines
+from node.api.words.stack import format_source, source_lines
 from tests.unit.factories import taken
 
 PROGRAM = """import json
@@ -37,16 +39,22 @@ SENT = {
 }
 
 
-def from_library(folder, program, with_variables=True):
-    (folder / "shop.py").write_text(program)
+def fail(folder):
     with pytest.raises(ValueError, match="Expecting") as raised:
         runpy.run_path(str(folder / "shop.py"))
     capture = Capture("", 1.0, "main", "failed", "ValueError")
     capture.chain = taken(raised.value)
-    record = msgspec.convert(
-        Builder(Settings(with_variables=with_variables)).record(capture), ErrorRecord
-    )
+    return capture
+
+
+def list_frames_with_lines(builder, capture):
+    record = msgspec.convert(builder.record(capture), ErrorRecord)
     return [frame for frame in record.exceptions[0].frames if frame.snippet]
+
+
+def from_library(folder, program, environ=None, **options):
+    (folder / "shop.py").write_text(program)
+    return list_frames_with_lines(Builder(Settings(environ or {}, **options)), fail(folder))
 
 
 def from_sdk(*frames):
@@ -68,8 +76,28 @@ def test_library_sends_only_the_failing_function_of_the_program_without_secrets(
     ]
 
 
-def test_library_sends_no_neighbours_unless_it_may_send_variables(tmp_path):
-    assert from_library(tmp_path, PROGRAM, with_variables=False) == []
+def test_argument_and_variable_turn_the_lines_off(tmp_path):
+    assert from_library(tmp_path, PROGRAM, source_lines=False, with_variables=True) == []
+    assert from_library(tmp_path, PROGRAM, {"AGGREGATOR_SOURCE_LINES": " Off\r"}) == []
+    assert from_library(tmp_path, PROGRAM, {"AGGREGATOR_SOURCE_LINES": "0"}, source_lines=True)
+
+
+def test_file_that_a_deploy_has_replaced_gives_no_lines_even_with_its_old_mtime(tmp_path):
+    file = tmp_path / "shop.py"
+    file.write_text(PROGRAM)
+    settings, capture = Settings({}), fail(tmp_path)
+    while file.stat().st_ctime <= settings.installed_at:  # The clock of files advances in steps.
+        file.write_text(PROGRAM.replace("order", "cart"))
+        os.utime(file, (1, 1))
+    assert list_frames_with_lines(Builder(settings), capture) == []
+
+
+def test_program_of_an_earlier_release_sends_lines_only_with_its_former_consent(tmp_path):
+    (tmp_path / "shop.py").write_text(PROGRAM)
+    for with_variables in (False, True):
+        settings = Settings({}, with_variables=with_variables)
+        del settings.source_lines, settings.installed_at
+        assert bool(list_frames_with_lines(Builder(settings), fail(tmp_path))) == with_variables
 
 
 def test_library_sends_no_neighbours_of_a_line_outside_a_function(tmp_path):
@@ -111,3 +139,24 @@ def test_snippet_without_the_line_of_its_frame_is_dropped(start):
 def test_page_drops_common_indentation_and_empty_ends():
     frame = Frame(line=2, snippet=("", "\tif late:", "\t\tfail()", " "), snippet_start=1)
     assert source_lines(frame) == [(2, "if late:"), (3, "    fail()")]
+
+
+def test_lines_of_an_sdk_leave_the_fleet_only_with_consent():
+    record = from_sdk(SENT)
+    assert format_source(select_public(record, everything=False)) == ""
+    assert format_source(select_public(record, everything=True)).splitlines() == [
+        "/srv/cart.py, in total",
+        "  10  def total(cart):",
+        "  11",
+        "> 12      rate = rates[cart.currency]",
+        "  13      return rate",
+    ]
+
+
+def test_long_chain_shows_the_lines_of_the_exception_and_of_its_deepest_causes():
+    frames = [
+        Frame(file=f"{name}.py", line=1, snippet=("fail()",), snippet_start=1) for name in "abcdde"
+    ]
+    chain = [ExceptionInfo(type="E", frames=[each, Frame(file="json.py")]) for each in frames]
+    text = format_source(ErrorRecord(message="failed", exceptions=chain))
+    assert [each.split()[0] for each in text.split("\n\n")] == ["a.py", "d.py", "e.py"]

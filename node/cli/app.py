@@ -176,11 +176,13 @@ def add_queries(verbs: Verbs) -> None:
     verb.text("--tls-key", "the private key of the certificate", metavar="FILE")
     verb.text("--name", "the host name in the certificate", metavar="HOST")
     verb.text("--proxy", "the https address of your reverse proxy", metavar="URL")
-    verb.flag("--quiet", "do not print the page's addresses, which contain secrets")
-    verb.flag("--show-address", "print the addresses of the running page, and exit")
-    verbs.add_bare(
+    verb.flag("--quiet", "do not print the secret addresses and tokens")
+    verb.flag("--show-address", "print the addresses and tokens of the running page, and exit")
+    verb = verbs.add_bare(
         "mcp", "errors.mcp.mcp", "run an MCP server through which a coding agent reads the errors"
-    ).places()
+    )
+    verb.flag("--allow-changes", "let the agent resolve and mute errors, at most ten an hour")
+    verb.places()
 
 
 def _add_releases(verbs: Verbs) -> None:

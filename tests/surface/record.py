@@ -62,7 +62,7 @@ def list_variables():
 
 def list_tools():
     """An agent passes all arguments by name."""
-    for name in mcp.TOOLS:
+    for name in (*mcp.TOOLS, *mcp.CHANGING_TOOLS):
         parameters = inspect.signature(getattr(mcp.Tools(None), name)).parameters.values()
         yield f"mcp {name}({', '.join(each.name for each in parameters if each.default is each.empty)})"
         for each in parameters:

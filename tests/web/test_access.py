@@ -301,7 +301,7 @@ async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
         assert error(1)["message"] in await read("show_error", name=found["name"])
         assert "has not reached its threshold" in await read("explain_error", name=found["name"])
         assert json.loads(await read("review_release"))["releases"] == []
-        assert json.loads(await read("review_release", release="1.0"))["passed"] is True
+        assert json.loads(await read("review_release", release="1.0"))["passed"] is None
         assert json.loads(await read("ci_health"))["enabled"] is False
         assert json.loads(await read("count_machines"))["light"]["machines"] == 0
         unknown = await agent.call_tool("show_error", {"name": "s1-none"})

@@ -3,6 +3,8 @@
 Every local user and every web site can reach a loopback port. So each request needs a secret, which the printed address
 carries and a cookie keeps. The check of `Host` stops a site whose name resolves to this machine. A change also needs
 our own `Origin`, and a token that only our own forms contain.
+
+Coding agents have secrets of their own, because the page shows more than their tools, and has no limits on changes.
 """
 
 import hmac
@@ -38,7 +40,7 @@ class Access:
     key: bytes
     origin: str  # where people open the page, such as http://127.0.0.1:7780
 
-    def secret(self, purpose: Role | Literal["form", "cookie"]) -> str:
+    def secret(self, purpose: Role | Literal["form", "cookie", "agent write", "agent read"]) -> str:
         return hmac.digest(self.key, purpose.encode(), "sha256")[:16].hex()
 
     def address(self, role: Role) -> str:
@@ -52,6 +54,15 @@ class Access:
     def role_of(self, given: str) -> Role | None:
         for role in ("write", "read"):
             if _equal(given.strip(), self.secret(role)):
+                return role
+        return None
+
+    def agent_token(self, role: Role) -> str:
+        return self.secret("agent write" if role == "write" else "agent read")
+
+    def agent_role_of(self, given: str) -> Role | None:
+        for role in ("write", "read"):
+            if _equal(given.strip(), self.agent_token(role)):
                 return role
         return None
 

@@ -16,6 +16,7 @@ from aggregator.text import brief
 from node.api.client import Client, Refused, Unreachable
 from node.web import actions, pages
 from node.web.access import Access
+from node.web.agents import Agents, refuse_discovery
 from node.web.render import STATIC, View, link, problem, render
 
 FORM_BYTES = 32 * 1024
@@ -51,12 +52,18 @@ PAGES: dict[str, Page] = {
 }
 
 
-def web_application(node: Client, access: Access) -> Starlette:
+def web_application(node: Client, access: Access, agents: Agents | None = None) -> Starlette:
     site = Site(node, access)
+    for_agents: dict[str, Endpoint] = {"/mcp": agents.answer, "/mcp/": agents.answer} if agents else {}
+    for_agents["/.well-known/{other:path}"] = refuse_discovery
     return Starlette(
         routes=[
             Route("/static/{file}", site.guard(_static)),
             Route("/decide", site.guard(site.decide), methods=["POST"]),
+            *(
+                Route(path, site.guard(each), methods=["GET", "POST", "DELETE"])
+                for path, each in for_agents.items()
+            ),
             *(Route(path, site.guard(site.reading(page))) for path, page in PAGES.items()),
         ]
     )

@@ -4,6 +4,8 @@ import ipaddress
 import signal
 import socket
 import ssl
+from functools import partial
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 import trio
@@ -13,7 +15,11 @@ from node.api.server import serve
 from node.cli.command import DONE, Answer, Cli, Problem, Usage, become_owner, print_answer
 from node.cli.fleet.role import require_full_node
 from node.web.access import Access, load_or_make_key
+from node.web.agents import Agents
 from node.web.app import web_application
+
+if TYPE_CHECKING:
+    from mcp.server.mcpserver import MCPServer
 
 HOST, PORT = "127.0.0.1", 7780
 ORIGIN_FILE = "web.address"  # where the page was last served; it has no secret
@@ -54,14 +60,31 @@ def web(
             f"Serving {access.origin}. To sign in: aggregator web --show-address",
         )
         print_answer(hint if quiet else addresses(access), cli.as_json)
-        trio.run(serve_until_signal, listening, web_application(cli.node, access), tls)
+        agents = Agents(access, partial(_make_agent_server, cli))
+        trio.run(serve_until_signal, listening, web_application(cli.node, access, agents), tls)
     return DONE
+
+
+def _make_agent_server(cli: Cli, may_change: bool) -> "MCPServer":
+    from node.cli.errors.mcp import make_server  # A page without agents does not pay for this import.
+
+    return make_server(cli, may_change)
 
 
 def addresses(access: Access) -> Answer:
     full, reading = access.address("write"), access.address("read")
-    text = f"Open this address, and keep it secret:\n  {full}\nThis one may only read, for your team:\n  {reading}"
-    return Answer({"address": full, "read_only": reading}, text)
+    changing_token, reading_token = access.agent_token("write"), access.agent_token("read")
+    lines = [
+        "Open this address, and keep it secret:",
+        f"  {full}",
+        "This one may only read, for your team:",
+        f"  {reading}",
+        f"Coding agents connect to {access.origin}/mcp with a bearer token:",
+        f"  {reading_token}  may only read",
+        f"  {changing_token}  may also resolve and mute errors",
+    ]
+    tokens = {"agent_token": changing_token, "agent_read_only_token": reading_token}
+    return Answer({"address": full, "read_only": reading, **tokens}, "\n".join(lines))
 
 
 def parse_listen(given: str) -> tuple[str, int]:

@@ -179,6 +179,9 @@ def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp
         page = httpx.get(address, follow_redirects=True, trust_env=False, timeout=PATIENCE)
         assert "no bread today" in page.text
         assert (tmp_path / "state/web.key").exists()
+        token = json.loads(user.run("aggregator web --show-address --json"))["agent_token"]
+        url, headers = address.partition("?")[0] + "mcp", {"authorization": f"Bearer {token}"}
+        assert "[mcp]" in httpx.post(url, headers=headers, trust_env=False, timeout=PATIENCE).text
     user.run("aggregator init", AGGREGATOR_NODE_DIRECTORY=str(tmp_path / "new"))
     assert "mcp]" in user.run("aggregator mcp", status=1)
 

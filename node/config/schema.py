@@ -238,7 +238,8 @@ class Filing(Struct, frozen=True):
     variables: Annotated[
         bool,
         "Also send local variables, extra data, custom contexts, span attributes and log fields to GitHub, coding "
-        "agents and MCP clients. These values may contain personal data.",
+        "agents and MCP clients. These values may contain personal data. MCP clients also get an SDK's source lines "
+        "around a failure.",
     ] = FILING.variables
 
     @property

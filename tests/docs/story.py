@@ -121,6 +121,8 @@ class Story:
         status = None if _FAILS.search(command) else 0
         if command == "aggregator join":
             return world.run(command, self._invitation)
+        if command == "aggregator web":
+            return self._start_page(world)
         if _QUERY.match(command):  # The guide shows tables as they look on a terminal.
             output = world.run(f"script -qec {shlex.quote(command)} /dev/null", status=status)
         else:
@@ -150,6 +152,14 @@ class Story:
             eventually(matches, "the output of the guide", _PATIENCE, describe)
         else:
             assert matches(), describe()
+
+    def _start_page(self, world):
+        """What the page prints when it starts. The default port may be in use."""
+        printed = world.path / "web.txt"
+        printed.touch()
+        with world.background(f"python3 -m node.cli web --listen 127.0.0.1:0 >{printed}"):
+            eventually(lambda: printed.read_text().endswith("\n"), "the addresses of the page", _PATIENCE)
+        return printed.read_text()
 
     def _break_a_test(self):
         workflows = Workflows(self.shop)

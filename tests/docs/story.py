@@ -158,7 +158,9 @@ class Story:
         printed = world.path / "web.txt"
         printed.touch()
         with world.background(f"python3 -m node.cli web --listen 127.0.0.1:0 >{printed}"):
-            eventually(lambda: printed.read_text().endswith("\n"), "the addresses of the page", _PATIENCE)
+            eventually(
+                lambda: printed.read_text().endswith("\n"), "the addresses of the page", _PATIENCE
+            )
         return printed.read_text()
 
     def _break_a_test(self):

@@ -72,3 +72,26 @@ def test_installed_program_sends_its_tags_its_sentence_and_its_innermost_variabl
     assert record["context"]["tags"] == {"gpu": "A10", "zone": "us"}
     assert record["context"]["logged"].startswith("order 512 failed")
     assert "4711" not in record["context"]["logged"]
+
+
+@pytest.mark.long
+def test_second_install_sends_no_lines_of_a_file_that_changed_after_the_first(tmp_path):
+    for name in ("mill", "oven"):
+        (tmp_path / f"{name}.py").write_text("def work():\n    sacks = 0\n    return 1 / sacks\n")
+    code = f"""
+        import logging, os, sys, time, aggregator
+        sys.path.append("{tmp_path}")
+        import mill, oven
+        aggregator.install()
+        installed = time.time()
+        while os.stat(oven.__file__).st_ctime <= installed:
+            os.utime(oven.__file__)
+        aggregator.install("bakery")
+        for module in (mill, oven):
+            try: module.work()
+            except Exception: logging.exception("no bread")
+    """
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        run(tmp_path, code)
+    failing = [each["exceptions"][0]["frames"][-1] for each in node.records]
+    assert [len(each.get("snippet", ())) for each in failing] == [3, 0]

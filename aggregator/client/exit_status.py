@@ -1,11 +1,13 @@
-"""The exit status of a command, and the file in which the command says that it has reported that status.
+"""The exit status of a command, and the files in which the command says what it has already reported.
 
 `aggregator exec` needs these after every command, so this file does not import the rest of the library.
 """
 
 import os
 
-REPORTED = "AGGREGATOR_REPORTED"  # This variable names the file.
+REPORTED = "AGGREGATOR_REPORTED"  # This variable names the file with the reported status.
+SHOWN = "AGGREGATOR_SHOWN"  # This variable names the file with the reported exceptions (see `shown`).
+FILE_BYTES = 4_096  # All processes of a command share that file, which is emptied beyond this size.
 BY_SIGNAL = 128
 
 
@@ -24,6 +26,17 @@ def take_status(path: str) -> int:
         return 0
     # The file is empty if the disk was full.
     return int(status) if status.isdigit() else 1
+
+
+def take_names(path: str) -> list[str]:
+    """Remove the file with the names of the reported exceptions, and return these names."""
+    try:
+        with open(path, errors="replace") as file:
+            names = file.read(2 * FILE_BYTES).split()
+        os.unlink(path)
+    except OSError:
+        return []
+    return names
 
 
 def as_exit_status(status: int) -> int:

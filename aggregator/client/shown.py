@@ -12,7 +12,8 @@ import os
 from binascii import crc32
 from collections import deque
 
-from aggregator.client.exit_status import BY_SIGNAL
+from aggregator.client.exit_status import BY_SIGNAL, FILE_BYTES, SHOWN
+from aggregator.client.exit_status import take_names as take_names  # This path was released.
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,12 +22,10 @@ if TYPE_CHECKING:
 
     from aggregator.output.failure import Failure
 
-SHOWN = "AGGREGATOR_SHOWN"  # names a file for `aggregator exec`
 KEPT = 8  # exceptions of a process
 MESSAGE_CHARS = 80
 END_CHARS = range(8, 41)  # of a text; a shorter end says too little
 RECENT_SECONDS = 60.0
-FILE_BYTES = 4_096  # all processes of a command share the file; then it begins again
 SIGNALS = 32
 FINAL = "!"  # after a name: the program exits because of this exception
 
@@ -62,17 +61,6 @@ class ShownExceptions:
                 if file.tell() > FILE_BYTES:
                     file.truncate(0)
                 file.write(f"{names} ")
-
-
-def take_names(path: str) -> list[str]:
-    """Read and remove the file."""
-    try:
-        with open(path, errors="replace") as file:
-            names = file.read(2 * FILE_BYTES).split()
-        os.unlink(path)
-    except OSError:
-        return []
-    return names
 
 
 def as_counted(now: float) -> dict[str, Any]:

@@ -23,11 +23,12 @@ from aggregator.client.deployment.announcement import EXEC_VARIABLE
 from aggregator.client.exit_status import (
     BY_SIGNAL,
     REPORTED,
+    SHOWN,
     as_exit_status,
     list_temporary_directories,
+    take_names,
     take_status,
 )
-from aggregator.client.shown import SHOWN, take_names
 from aggregator.reporters.exec.child import LEFT_TO_COMMAND, PASSED_ON, run_child
 from aggregator.reporters.exec.listener import DeploymentListener
 from aggregator.reporters.exec.relay import Relay, print_line

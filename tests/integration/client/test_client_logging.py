@@ -178,6 +178,9 @@ def raised_by(fail: Callable[[], object]) -> BaseException:
     raise AssertionError
 
 
+USER_ID = 4711  # It is outside the view, because the library sends the lines of a failing function.
+
+
 def shop() -> flask.Flask:
     app = flask.Flask("shop")
 
@@ -187,7 +190,7 @@ def shop() -> flask.Flask:
             id = 0
 
         user = User()
-        user.id = 4711
+        user.id = USER_ID
         flask.g._login_user = user  # as Flask-Login does
         if number == 7:
             raise LookupError("no such order")

@@ -12,6 +12,7 @@ import msgspec
 import pytest
 
 from aggregator import limits
+from aggregator.client.settings import Settings
 from aggregator.counts.page import read_body
 from aggregator.output.stream import Finding
 from aggregator.records.record import ErrorRecord, decode
@@ -161,7 +162,7 @@ class Confirming:
 
     def __init__(self, shape=CONFIRMED):
         self.shape = shape
-        self.settings = SimpleNamespace(stack_trace=True, log_lines=20, env_allow=None, host="")
+        self.settings = Settings({}, log_lines=20)
         self.worker = SimpleNamespace(flush=lambda _: True)
         self.counts = []
 

@@ -102,7 +102,9 @@ def install(
             from aggregator.client.hosts.startup import start_client
 
             _client = start_client(settings)
-        settings.installed_at = _client.settings.installed_at  # A second call loads no code again.
+        # A second call loads no code again, unless it names a new release, as in a reload of gunicorn.
+        if settings.release == _client.settings.release:
+            settings.installed_at = _client.settings.installed_at
         _client.configure(settings)
         note_installer(install)
     except Exception as error:  # the program must start without us

@@ -75,18 +75,19 @@ def test_installed_program_sends_its_tags_its_sentence_and_its_innermost_variabl
 
 
 @pytest.mark.long
-def test_second_install_sends_no_lines_of_a_file_that_changed_after_the_first(tmp_path):
+@pytest.mark.parametrize(("release", "lines"), [("1.0", 0), ("1.1", 3)])
+def test_second_install_trusts_a_changed_file_only_with_a_new_release(tmp_path, release, lines):
     for name in ("mill", "oven"):
         (tmp_path / f"{name}.py").write_text("def work():\n    sacks = 0\n    return 1 / sacks\n")
     code = f"""
         import logging, os, sys, time, aggregator
         sys.path.append("{tmp_path}")
         import mill, oven
-        aggregator.install()
+        aggregator.install(release="1.0")
         installed = time.time()
         while os.stat(oven.__file__).st_ctime <= installed:
             os.utime(oven.__file__)
-        aggregator.install("bakery")
+        aggregator.install("bakery", "{release}")
         for module in (mill, oven):
             try: module.work()
             except Exception: logging.exception("no bread")
@@ -94,4 +95,4 @@ def test_second_install_sends_no_lines_of_a_file_that_changed_after_the_first(tm
     with FakeNode(tmp_path / "ingest.sock") as node:
         run(tmp_path, code)
     failing = [each["exceptions"][0]["frames"][-1] for each in node.records]
-    assert [len(each.get("snippet", ())) for each in failing] == [3, 0]
+    assert [len(each.get("snippet", ())) for each in failing] == [3, lines]

@@ -191,16 +191,18 @@ class Builder:
         for at in range(len(frames) - 1, -1, -1):
             frame = frames[at]
             if frame["source"] and (frame.get("in_app", True) or "variables" in frame):
-                frames[at] = frame | self._recall_snippet(places[at][0], places[at][1])
+                frames[at] = frame | self._recall_snippet(places, at)
                 return
 
-    def _recall_snippet(self, code: CodeType, line: int) -> Map:
+    def _recall_snippet(self, places: Sequence[tuple[CodeType, int, Any, Any]], at: int) -> Map:
         """The key is an id, because hashing a code object is slow, and equal functions of two files are equal."""
+        code, line = places[at][:2]
         known = self._snippets.get((id(code), line))
         if known is None:
             if len(self._snippets) >= SNIPPETS_KNOWN:
                 self._snippets.clear()
-            known = self._snippets[id(code), line] = code, self._read_snippet(code, line)
+            function = _find_named_function(code, [each[0] for each in places[:at]])
+            known = self._snippets[id(code), line] = code, self._read_snippet(function, line)
         return known[1]
 
     def _read_snippet(self, code: CodeType, line: int) -> Map:
@@ -208,10 +210,11 @@ class Builder:
         file = code.co_filename
         if code.co_name == "<module>" or _has_changed(file, self._installed_at):
             return {}
-        last = max(end or 0 for _, end, _, _ in code.co_positions())
-        start, stop = max(line - SNIPPET_LINES, code.co_firstlineno), min(line + SNIPPET_LINES, last)
-        lines = [each.rstrip() for each in linecache.getlines(file)[start - 1 : stop]]
-        snippet = [self._redact(each, limits.SNIPPET_CHARS) for each in hide_multiline(lines)]
+        first, last = code.co_firstlineno, max(end or 0 for _, end, _, _ in code.co_positions())
+        start, stop = max(line - SNIPPET_LINES, first), min(line + SNIPPET_LINES, last)
+        # The name of a secret may stand above the first line that is sent.
+        lines = hide_multiline([each.rstrip() for each in linecache.getlines(file)[first - 1 : stop]])
+        snippet = [self._redact(each, limits.SNIPPET_CHARS) for each in lines[start - first :]]
         return {"snippet": snippet, "snippet_start": start}
 
     def _context(self, capture: Capture) -> Map:
@@ -280,6 +283,16 @@ class Builder:
 def _read_statement(file: str, line: int) -> str:
     text = linecache.getline(file, line).strip()
     return join_statement(text, linecache.getlines(file)[line:]) if is_unfinished(text) else text
+
+
+def _find_named_function(code: CodeType, callers: Sequence[CodeType]) -> CodeType:
+    """The caller that contains this comprehension, generator expression or lambda, or else the code itself."""
+    if code.co_name.startswith("<"):
+        for caller in reversed(callers):
+            is_named = not caller.co_name.startswith("<") and caller.co_filename == code.co_filename
+            if is_named and code.co_qualname.startswith(f"{caller.co_qualname}.<locals>."):
+                return caller
+    return code
 
 
 def _has_changed(file: str, since: float) -> bool:

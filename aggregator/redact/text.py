@@ -28,7 +28,7 @@ _QUERY = lazy_pattern(
 _KEY_LINE = lazy_pattern(r"[A-Za-z0-9+/]{16,76}+={0,2}|[A-Za-z0-9+/]{1,16}+={1,2}")
 _SECTION = lazy_pattern(r"\A *+(?:\w{1,32}_)?(?:secrets|passwords|credentials): *+\Z")  # of YAML
 _OPENING = lazy_pattern(
-    r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?(?:[\[{]|[A-Z]\w{0,64}+(?:\(| \{))\Z"
+    r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]?(?:: str)? ?(?:=>|[:=]) ?(?:[\[{(]|[A-Z]\w{0,64}+(?:\(| \{))\Z"
 )
 _NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
 _VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
@@ -125,7 +125,7 @@ def _hide_continued(lines: list[str]) -> list[str]:
 
 
 def _hide_blocks(lines: list[str]) -> list[str]:
-    """Hide the indented lines of a list or map with a secret name, such as those after `'set-cookie': [`."""
+    """Hide the indented lines of a list, map or wrapped value with a secret name, such as those after `'set-cookie': [`."""
     outer = None  # the indentation of the line that opens such a block
     for number, line in enumerate(lines):
         indentation = len(line) - len(line.lstrip())

@@ -76,6 +76,42 @@ def test_library_sends_only_the_failing_function_of_the_program_without_secrets(
     ]
 
 
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "sum(json.loads(each) for each in texts)",
+        "[[json.loads(each) for each in texts] for _ in texts]",
+        "sorted(texts, key=lambda each: json.loads(each))",
+    ],
+)
+def test_anonymous_code_has_the_lines_of_its_function(tmp_path, expression):
+    function = ["def load():", '    texts = ["{"]', f"    return {expression}"]
+    [frame] = from_library(tmp_path, "\n".join(["import json", "PIN = 4711", *function, "load()"]))
+    assert source_lines(frame) == list(enumerate(function, 3))
+
+
+def test_lambda_outside_a_function_does_not_get_the_lines_of_its_caller_or_module(tmp_path):
+    definition = "read = lambda text: json.loads(text)"
+    program = f"import json\nPIN = 4711\n{definition}\ndef load():\n    read('{{')\nload()"
+    [frame] = from_library(tmp_path, program)
+    assert source_lines(frame) == [(3, definition)]
+
+
+@pytest.mark.parametrize("target", ["password", "password: str", "load.api_key"])
+@pytest.mark.parametrize("distance", [0, 1])
+def test_wrapped_password_is_removed_even_if_its_name_is_not_sent(tmp_path, target, distance):
+    wrapped = f'{target} = (\n        "Tr0ub4dor-horse"\n    )' + "\n    pass" * distance
+    [frame] = from_library(tmp_path, PROGRAM.replace('password = "hunter2-hunter2"', wrapped))
+    assert "Tr0ub4dor" not in str(frame)
+    assert "    order = json.loads(text)" in frame.snippet
+
+
+def test_other_wrapped_values_stay(tmp_path):
+    wrapped = 'greeting = (\n        "Good morning"\n    )'
+    [frame] = from_library(tmp_path, PROGRAM.replace('password = "hunter2-hunter2"', wrapped))
+    assert '        "Good morning"' in frame.snippet
+
+
 def test_argument_and_variable_turn_the_lines_off(tmp_path):
     assert from_library(tmp_path, PROGRAM, source_lines=False, with_variables=True) == []
     assert from_library(tmp_path, PROGRAM, {"AGGREGATOR_SOURCE_LINES": " Off\r"}) == []

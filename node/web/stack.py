@@ -74,7 +74,7 @@ def name_libraries(frames: list[Frame], language: str) -> str:
 
 
 def advise_on_source(record: ErrorRecord) -> str:
-    """How to get the surrounding lines and the variables. The text is empty if the stack trace has either."""
+    """What to do about missing surrounding lines and variables. The text is empty if the stack trace has either."""
     frames = [frame for each in record.exceptions for frame in each.frames]
     if not frames or is_ci_job(record) or any(each.snippet or each.variables for each in frames):
         return ""
@@ -85,8 +85,9 @@ def advise_on_source(record: ErrorRecord) -> str:
     if is_hang(record):  # Its frames never have variables.
         return ""
     return (
-        "To see the surrounding lines and the variables, call `aggregator.install(with_variables=True)`, "
-        "and then open a new occurrence."
+        "The library sends no surrounding lines outside your own functions, from a file that changed while the "
+        "program ran, or if they are turned off. To see the variables of new occurrences, call "
+        "`aggregator.install(with_variables=True)`."
     )
 
 

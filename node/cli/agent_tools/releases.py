@@ -47,7 +47,8 @@ def review(node: Client, release: str, wanted: ReleaseFilter, error: str) -> dic
         where = " in this environment" if wanted.environment else ""
         reason = (
             f"The fleet has seen neither a start nor an error of this release{where}. It may not be deployed yet, "
-            "or have another name. A program that uses only an SDK is first seen when it fails."
+            "or have another name. A program that uses only an SDK is first seen when it fails, unless it runs under "
+            "`aggregator exec`."
         )
         verdict = replace(verdict, passed=None, reason=reason)
     answer: dict[str, Any] = {}

@@ -125,7 +125,7 @@ def _hide_continued(lines: list[str]) -> list[str]:
 
 
 def _hide_blocks(lines: list[str]) -> list[str]:
-    """Hide the indented lines of a list, map or wrapped value with a secret name, such as those after `'set-cookie': [`."""
+    """Hide the indented lines of a value with a secret name, such as those after `'set-cookie': [`."""
     outer = None  # the indentation of the line that opens such a block
     for number, line in enumerate(lines):
         indentation = len(line) - len(line.lstrip())

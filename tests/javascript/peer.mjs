@@ -28,7 +28,6 @@ const TOPIC = 'error-aggregator/1'
 const FORMAT = 1
 const LOOKBACK = 86_400 // seconds
 const PRESENCE = 5_000 // milliseconds
-const ASK_AGAIN = 2_000 // milliseconds
 const SYNC_EVERY = 1_000 // milliseconds
 
 const given = JSON.parse(process.argv[2])
@@ -141,21 +140,11 @@ async function welcomed (peer, answer) {
   return true
 }
 
-// A node admits nobody until its first sync has ended, so the peer asks again on a new connection.
-async function join () {
-  for (;;) {
-    const connection = await node.dial(multiaddr(given.dial))
-    const ask = await opened(connection, HELLO)
-    const greeting = await ask(hello())
-    if (await welcomed(connection.remotePeer.toString(), greeting)) return connection
-    const { refused: reason = 'no member' } = unpack(greeting)
-    if (reason !== 'NOT_LET_IN') throw new Error(`not admitted: ${reason}`)
-    connection.abort(new Error(reason))
-    await new Promise(resolve => setTimeout(resolve, ASK_AGAIN))
-  }
-}
-
-async function introduce () {
+async function introduce (connection) {
+  const peer = connection.remotePeer.toString()
+  const ask = await opened(connection, HELLO)
+  const greeting = await ask(hello())
+  if (!await welcomed(peer, greeting)) throw new Error(`not admitted: ${unpack(greeting).refused ?? 'no member'}`)
   while (node.services.pubsub.getSubscribers(TOPIC).length === 0) { // what is told before is told to nobody
     await new Promise(resolve => node.services.pubsub.addEventListener('subscription-change', resolve, { once: true }))
   }
@@ -184,8 +173,8 @@ node.services.pubsub.addEventListener('message', ({ detail }) => {
   heard(detail).catch(() => refuse('message'))
 })
 node.services.pubsub.subscribe(TOPIC)
-const connection = await join()
-await introduce()
+const connection = await node.dial(multiaddr(given.dial))
+await introduce(connection)
 
 for await (const line of createInterface({ input: process.stdin })) {
   const command = JSON.parse(line)

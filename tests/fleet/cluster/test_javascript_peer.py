@@ -88,6 +88,8 @@ async def test_pages_and_shared_state_go_both_ways_by_gossip_and_by_sync(
             await bob.counting.count([seen(200, 20)], {}, [])
             expected = {**OLD, name(200): 20}
             await until(lambda: counts(alice) == counts(bob) == expected)
+            # The peer asks only once, and a node admits nobody until its first sync has ended.
+            await until(lambda: alice.mesh.first_sync.is_complete)
             peer = await stack.enter_async_context(
                 javascript_peer(nodejs, **options(founders, alice.address))
             )

@@ -85,9 +85,8 @@ def advise_on_source(record: ErrorRecord) -> str:
     if is_hang(record):  # Its frames never have variables.
         return ""
     return (
-        "The library sends no surrounding lines outside your own functions, from a file that changed while the "
-        "program ran, or if they are turned off. To see the variables of new occurrences, call "
-        "`aggregator.install(with_variables=True)`."
+        "The program sent no surrounding lines. "
+        "To see variables, call `aggregator.install(with_variables=True)`."
     )
 
 

@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 _BODY_BYTES = 512 * 1024  # A search may have 32,768 characters, and JSON may use 12 bytes for each.
 _REQUESTS = 300  # in a minute, for each token
-_SERVER_ERROR = -32000  # of JSON-RPC
+_SERVER_ERROR = -32000  # JSON-RPC reserves this code for errors that a server defines.
 
 
 class Agents:
-    """`make_server` is told whether the server may change errors. It raises `ImportError` if the library is missing."""
+    """`make_server(may_change)` returns an MCP server, or raises `ImportError` if the MCP library is missing."""
 
     def __init__(self, access: Access, make_server: Callable[[bool], "MCPServer"]) -> None:
         self._access, self._make_server = access, make_server

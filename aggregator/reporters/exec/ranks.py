@@ -41,7 +41,7 @@ def tell_outer_exec(end: End) -> None:
 
 
 class Settled(NamedTuple):
-    """What the ranks of a command have taken care of."""
+    """The endings that the ranks of a command have already judged."""
 
     ends: set[End]
     has_all_exits: bool  # Each rank that has exited with an error has also judged that exit.

@@ -1,4 +1,4 @@
-"""Finds the kills in a pod, a Job or an event. The wordings are those of the kubelet and the Job controller.
+"""Finds the kills in a pod, a Job or an event. It matches the messages of the kubelet and the Job controller.
 
 A crash is left to the library and `exec`. A pod that is deleted, drained or preempted has none of these reasons.
 """
@@ -11,9 +11,8 @@ from typing import NamedTuple
 from aggregator.reporters.pods.api import Object
 
 KILLED, TERMINATED = 137, 143  # the exit statuses after SIGKILL and SIGTERM
-RECREATED_SECONDS = (
-    60  # An event that is created this long after its first occurrence has existed before.
-)
+# An event that is created this long after its first occurrence has existed before.
+RECREATED_SECONDS = 60
 
 _PROBE = re.compile(r"(?:Init c|C)ontainer (\S{1,63}) failed (liveness|startup) probe")
 # A pod that a node has refused to start also counts as evicted, but with `The node had condition`.

@@ -180,15 +180,12 @@ class _Reporter:
                 severity=kill.severity,
                 context={"tags": tags},
                 logs=[kill.detail] if kill.detail and settings.log_lines else (),
-                place=(
-                    *tags.values(),
-                    kill.key,
-                ),  # The kills of different pods stay separate occurrences.
+                # The kills of different pods stay separate occurrences.
+                place=(*tags.values(), kill.key),
                 ended=True,
                 is_foreign=True,
                 is_from_elsewhere=True,
                 other_host=host,
             )
-            client.worker.flush(
-                FLUSH_SECONDS
-            )  # The server holds further changes, so no queue grows here.
+            # The server holds further changes, so no queue grows here.
+            client.worker.flush(FLUSH_SECONDS)

@@ -10,7 +10,7 @@ from aggregator.records.trace_forms import FoldedFrame
 from aggregator.signature.frames import APP, place_of
 
 _INNERMOST = 3  # An exception without a frame of the program keeps this many frames.
-_CAUSES = 2  # The source of this many causes is shown beside that of the exception itself.
+_CAUSES = 2  # Source lines are shown for the exception, and for this many of its causes.
 
 
 def fold_library_frames(record: ErrorRecord) -> ErrorRecord:

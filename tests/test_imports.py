@@ -54,6 +54,8 @@ LIBRARY_CIRCLES = {
     ("aggregator.client.build", "aggregator"): "the version stands beside the public functions",
     ("aggregator.client.frameworks", "aggregator.client.hooks"): "only the type of its owner",
     ("aggregator.client.hooks", "aggregator.client.client"): "only the type of its owner",
+    ("aggregator.client.logged.errors", "aggregator.client.hooks"): "only the type of its owner",
+    ("aggregator.client.logged.loggers", "aggregator.client.hooks"): "only the type of its owner",
     ("aggregator.client.sender", "aggregator.client.worker"): "only the type of a request",
     (
         "aggregator.__main__",

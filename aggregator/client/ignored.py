@@ -1,4 +1,4 @@
-"""Tells which exceptions are no bugs: the mistakes of a server's callers, and those that the program has listed.
+"""Tells which exceptions are no bugs: stops, the mistakes of a server's callers, and those that the program has listed.
 
 A lost connection looks the same whether the program has accepted it or has opened it. So the traceback decides: the
 connection is a caller's if the code of a server was using it. In doubt, the exception is reported.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import select
 import sys
 from traceback import walk_stack, walk_tb
 
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any
 
+CANCELLATIONS = (("asyncio.exceptions", "CancelledError"), ("trio", "Cancelled"))
 # With these, a framework answers a remote caller, or says that the caller has gone.
 ANSWERS = (
     "aiohttp.http_exceptions.BadHttpMessage",
@@ -82,6 +84,32 @@ COMPLAINTS = {
     "uvicorn.error": r"\AInvalid UTF-8 sequence received from client",
 }
 OUTER_FRAMES = 8  # One of them has the connection that a server of the standard library has accepted.
+
+
+def is_stop(exception: BaseException) -> bool:
+    """Whether somebody only asked the program to stop. For a group, this must be true of all members."""
+    if isinstance(exception, (KeyboardInterrupt, SystemExit, GeneratorExit)):
+        return True
+    if isinstance(exception, BrokenPipeError):
+        return _is_stdout_closed()
+    if members := members_of(exception):
+        return all(is_stop(member) for member in members)
+    for module, name in CANCELLATIONS:
+        # a program that raises it has loaded the module
+        kind = getattr(sys.modules.get(module), name, None)
+        if kind is not None and isinstance(exception, kind):
+            return True
+    return False
+
+
+def _is_stdout_closed() -> bool:
+    """Whether nobody reads the output of the program any more, as in `program | head`."""
+    try:
+        poll = select.poll()
+        poll.register(sys.stdout.fileno(), 0)
+        return any(event & (select.POLLERR | select.POLLHUP) for _, event in poll.poll(0))
+    except (OSError, ValueError, AttributeError):
+        return False
 
 
 def is_listed(exception: BaseException, names: Collection[str]) -> bool:

@@ -68,7 +68,7 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "_iter_encoded": (PART, "werkzeug."),  # a streamed response
     "run": (POOL, "concurrent.futures.thread"),
     "call_exception_handler": (STRAY, "asyncio."),
-    "_on_stray_record": (STRAY, "aggregator.client.hooks"),
+    "_on_stray_record": (STRAY, "aggregator.client.logged.loggers"),
     "_on_unraisable": (STRAY, "aggregator.client.hooks"),
 }
 # Their lines are about a request even if the server writes them afterwards.

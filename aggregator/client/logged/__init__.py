@@ -1,0 +1,4 @@
+"""The log calls of a program.
+
+`loggers` has the hooks in `logging`, loguru and structlog, and `errors` decides what a call of level ERROR reports.
+"""

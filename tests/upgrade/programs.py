@@ -15,8 +15,9 @@ HOST = "compute-9"
 BOOT = "0b0070b0-0000-4000-8000-000000000009"
 ENVIRONMENT = "production"
 PROGRAM = """
-import os, sys
-spool, service, release, environment, courier = sys.argv[1:]
+import linecache, os, sys, time
+spool, service, release, environment, courier, source, skew = sys.argv[1:]
+time.time = lambda real=time.time: real() + float(skew)
 sys.orig_argv = sys.argv = [service + ".py"]
 socket = os.environ["AGGREGATOR_SOCKET"]
 os.environ.clear()
@@ -25,6 +26,11 @@ import aggregator
 aggregator.install(service, release, environment, socket=socket, spool=spool)
 if courier:
     exec(compile(courier, "/srv/venv/site-packages/courier.py", "exec"), {"__name__": "courier"})
+    aggregator.flush()
+if source:
+    file = f"/srv/{service}/main.py"
+    linecache.cache[file] = len(source), None, source.splitlines(keepends=True), file
+    exec(compile(source, file, "exec"), {"__name__": "main"})
     aggregator.flush()
 print("started", flush=True)
 sys.stdin.read()
@@ -47,6 +53,21 @@ try:
 except Exception:
     log.exception("Cannot print the label of %s", "Lovelace")
 """
+# Since 0.24.0, the library sends the lines around the failing line of the program's own function.
+FAILS_THREE_TIMES = """
+import logging
+def add_tax(invoice):
+    net = invoice["net"]
+    rate = invoice["rate"]
+    return net * (1 + rate)
+def main():
+    for _ in range(3):
+        try:
+            add_tax({"net": 100})
+        except KeyError:
+            logging.exception("Cannot write the invoice")
+main()
+"""
 
 
 def isolate(machine, boot):
@@ -58,13 +79,23 @@ def isolate(machine, boot):
 
 
 @contextmanager
-def run_program(machine, service, release, *, courier="", boot=""):
-    """The program runs until the block ends. `courier` is the source of its dependency.
+def run_program(machine, service, release, *, courier="", source="", boot=""):
+    """The program runs until the block ends, on the machine's clock.
+
+    `source` is its own code, and `courier` is the code of its dependency.
 
     Without `boot`, the program sees no boot id, as under systemd's `ProcSubset=pid`.
     Its `.run` file is then valid on any machine.
     """
-    arguments = [machine.directory / "spool", service, release, ENVIRONMENT, courier]
+    arguments = [
+        machine.directory / "spool",
+        service,
+        release,
+        ENVIRONMENT,
+        courier,
+        source,
+        str(machine.skew),
+    ]
     with subprocess.Popen(
         [*isolate(machine, boot), machine.interpreter, "-c", PROGRAM, *arguments],
         cwd=machine.directory,
@@ -79,10 +110,14 @@ def run_program(machine, service, release, *, courier="", boot=""):
 
 
 @contextmanager
-def keep_running(spool, release):
-    """Lock the unpacked `.run` file of this release as the library of 0.18.2 does, so that its program still runs."""
+def keep_running(spool, release, *, one_byte=False):
+    """Lock the unpacked `.run` file of this release, so that its program still runs.
+
+    The library of 0.18.2 locks the whole file. The library of 0.25.0 locks one byte at a random offset below 2 GiB.
+    """
+    start, length = (2**31 - 1, 1) if one_byte else (0, 0)
     (path,) = (each for each in spool.glob("*.run") if f"\0{release}\0" in each.read_text())
     with path.open("rb") as file:
-        fcntl.fcntl(file, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_RDLCK, 0, 0, 0, 0))
+        fcntl.fcntl(file, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_RDLCK, 0, start, length, 0))
         fcntl.flock(file, fcntl.LOCK_SH)
         yield

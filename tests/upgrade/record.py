@@ -25,16 +25,26 @@ from aggregator.state import Decision
 from tests.fleet.founding import reserve
 from tests.fleet.shop import Shop
 from tests.fleet.workflows import Workflows
+from tests.free_text import make_phrases
 from tests.integration.standin import started
+from tests.refactorings import make_failure
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
-from tests.upgrade.programs import BOOT, LOGS_EXCEPTION, LOGS_MESSAGE, isolate, run_program
+from tests.upgrade.programs import (
+    BOOT,
+    FAILS_THREE_TIMES,
+    LOGS_EXCEPTION,
+    LOGS_MESSAGE,
+    isolate,
+    run_program,
+)
 from tests.upgrade.stored import (
     BEFORE_0_3,
     BEFORE_0_4,
     BEFORE_0_9,
     BEFORE_0_13,
     BEFORE_0_18,
+    BEFORE_0_25,
     FIRST_RELEASES,
 )
 
@@ -65,6 +75,12 @@ HANG = {
     "fingerprint": ["hang", "{{ default }}", "train.sh"],
     "context": {"limit": "5m"},
 }
+# Each of these bugs moves to another module in release 1.1. The key says what happens to its link.
+MOVED = {"filed": "add_postage", "muted": "add_discount", "split": "add_deposit", "ended": "add_tip"}
+MODULES = {"1.0": "orders", "1.1": "pricing", "1.2": "totals"}
+FREE_TEXT = [
+    {"message": f"cannot read the date {each}", "service": "diary"} for each in make_phrases(61)
+]
 SESSION = bytes(range(16))
 SPOOL = """
 import os, sys
@@ -83,6 +99,12 @@ from node.ingest.spool import _remove_unless_changed
 path = pathlib.Path(sys.argv[1])
 assert _remove_unless_changed(path, path.parent.stat())
 """
+
+
+def fail_in(release, role, **fields):
+    """Return the record of a bug in `MOVED`, with the stack trace that it has in this release."""
+    calls = f"app.main: {MOVED[role]}(order)", f"{MODULES[release]}.{MOVED[role]}: 490 / order.{role}"
+    return make_failure(*calls, service="cart", release=release) | fields
 
 
 def use_features_of_0_9(machine):
@@ -116,6 +138,45 @@ def count_in_the_past(machine):
     machine.skew = 0
 
 
+def roll_back_in_the_past(machine):
+    """Three hours ago, release 7.1 of `billing` failed and was rolled back. The machine also sent its first digest."""
+
+    def run(release, source=""):
+        with run_program(machine, "billing", release, source=source):
+            wait_state(machine, "billing", release, "running")
+        wait_state(machine, "billing", release, "stopped")
+        stopped = int(time.time())  # The fleet orders runs by whole seconds.
+        machine.wait(lambda: int(time.time()) > stopped, "the next second")
+
+    def has_sent_digest():
+        return ("warned", "digest") in {(kind, subject) for kind, subject, _ in read_decisions(machine)}
+
+    machine.skew = -3 * 3_600
+    machine.cli("config", "set", "notify.command", "true")
+    with machine:
+        run("7.0")
+        run("7.1", FAILS_THREE_TIMES)
+        run("7.0")
+        machine.wait(
+            lambda: (
+                machine.ask("bundle", dry_run=False) and read_rolled_back(machine)["errors"][0]["issue"]
+            ),
+            "the issue of release 7.1",
+        )
+        machine.cli("config", "set", "--fleet", "notify.digest", "weekly")
+        machine.wait(has_sent_digest, "the digest")
+    machine.cli("config", "unset", "notify.command")
+    machine.skew = 0
+
+
+def wait_state(machine, service, release, state):
+    def has_state():
+        rows = machine.ask(f"releases?service={service}")["releases"]
+        return (release, state) in {(row["name"], row["state"]) for row in rows}
+
+    machine.wait(has_state, f"the state {state} of release {release}")
+
+
 def join(first, other, release):
     token = first.cli("invite", "--address", first.address, "--allow-loopback")
     dash = ["-"] if release == "f80939c" else []
@@ -132,6 +193,7 @@ def use(first, second, shop):
     def file_until(look, what):
         first.wait(lambda: first.ask("bundle", dry_run=False) and look(), what)
 
+    earlier = len(shop.issues())
     due = [role for role in ERRORS if role not in ("rare", "waiting", "earlier")]
     first.report(*(ERRORS[role] | {"count": 3} for role in due))
     first.report(ERRORS["rare"], session=SESSION)
@@ -144,13 +206,13 @@ def use(first, second, shop):
     decide("mute", "muted", until="release", release="2.0")
     decide("merge", "merged", other=NAMES["absorbed"])
     decide("forget", "forgotten")
-    file_until(lambda: len(shop.issues()) == 6, "issues")
+    file_until(lambda: len(shop.issues()) == earlier + 6, "issues")
     for role in ("declined", "refiled"):
         shop.act("close", row(role)["issue"]["number"], state_reason="not_planned")
         first.report(ERRORS[role])
     file_until(lambda: row("declined")["state"] == row("refiled")["state"] == "refused", "refusals")
     decide("refile", "refiled")
-    file_until(lambda: len(shop.issues()) == 7, "the refiled issue")
+    file_until(lambda: len(shop.issues()) == earlier + 7, "the refiled issue")
 
 
 def use_features_of_0_2(first, second, shop):
@@ -240,24 +302,70 @@ def use_features_of_0_18(first, worker, stack):
 
     Release 2.1 of `checkout` replaces release 2.0, and runs until `stack` closes, so it outlasts the node.
     """
-
-    def wait_state(release, state):
-        def has_state():
-            return (release, state) in {(row["name"], row["state"]) for row in read_releases(first)}
-
-        first.wait(has_state, f"the state {state} of release {release}")
-
     with run_program(first, "checkout", "2.0"):
-        wait_state("2.0", "running")
-    wait_state("2.0", "stopped")
+        wait_state(first, "checkout", "2.0", "running")
+    wait_state(first, "checkout", "2.0", "stopped")
     stack.enter_context(run_program(first, "checkout", "2.1"))
-    wait_state("2.1", "running")
+    wait_state(first, "checkout", "2.1", "running")
     with worker, run_program(worker, "indexer", "3.0"):
-        wait_state("3.0", "running")
-    wait_state("3.0", "stopped")
+        wait_state(first, "indexer", "3.0", "running")
+    wait_state(first, "indexer", "3.0", "stopped")
     courier = LOGS_MESSAGE + LOGS_EXCEPTION.format("OSError")
     with run_program(first, "lab-parcels", "4.0", courier=courier, boot=BOOT):
         first.wait(lambda: len(read_logged(first, "lab-parcels")) == 2, "the errors of the dependency")
+
+
+def use_features_of_0_25(first, shop):
+    """A refactoring renames four errors, free text forms a pattern with an open end, and an issue notes a rollback."""
+    older = {role: sign_group(fail_in("1.0", role)) for role in MOVED}
+
+    def file_until(look, what):
+        first.wait(lambda: first.ask("bundle", dry_run=False) and look(), what)
+
+    def list_linked():
+        return {role for role, name in older.items() if first.ask(f"errors/{name}")["links"]}
+
+    # The fleet has already created nearly as many issues as the default allows.
+    first.cli("config", "set", "--fleet", "filing.issues_per_hour", "30")
+    first.report(*(fail_in("1.0", role) for role in MOVED), fail_in("1.0", "filed", count=2))
+    first.cli("mute", older["muted"])
+    file_until(
+        lambda: first.ask(f"errors/{older['filed']}")["errors"][0]["issue"], "the issue of release 1.0"
+    )
+    first.report(*(fail_in("1.1", role) for role in MOVED))
+    first.wait(lambda: list_linked() == MOVED.keys(), "the links")
+    first.cli("split", older["split"], sign_group(fail_in("1.1", "split")))
+    first.report(fail_in("1.0", "ended") | {"release": "1.1"})  # One release now has both names.
+    first.wait(lambda: list_linked() == {"filed", "muted"}, "the end of two links")
+
+    first.report(*FREE_TEXT[:-1])  # The last message is first seen after the upgrade.
+    first.wait(lambda: read_free_text(first)["group"].startswith("p1-"), "the pattern with an open end")
+    file_until(lambda: read_free_text(first)["errors"][0]["issue"], "the issue of the pattern")
+    number = read_rolled_back(first)["errors"][0]["issue"]["number"]
+    file_until(lambda: "no longer runs" in shop.issue(number)["body"], "the line about the rollback")
+
+
+def serve_web_page(machine, port):
+    """Return the addresses of the page and the tokens of coding agents, which users keep in their own settings."""
+    command = [
+        machine.interpreter,
+        "-m",
+        "node.cli",
+        "--config",
+        "config.toml",
+        "web",
+        "--listen",
+        f"127.0.0.1:{port}",
+    ]
+    with subprocess.Popen(
+        command, cwd=machine.directory, env=machine.environment, stdout=subprocess.DEVNULL
+    ) as page:
+        try:
+            address = machine.state / "web.address"
+            machine.wait(lambda: address.exists() and address.read_text(), "the web page")
+        finally:
+            page.terminate()
+    return read_web_secrets(machine)
 
 
 def fill_spool_of_0_18(machine):
@@ -269,6 +377,30 @@ def fill_spool_of_0_18(machine):
         machine.wait(lambda: any(spool.glob("*.check-in")), "the probe")
     (path,) = spool.glob("*.spool")
     machine.python("-c", TAKE, path)
+
+
+def read_web_secrets(machine):
+    shown = json.loads(machine.cli("web", "--show-address", "--json"))
+    return {
+        name: shown[name] for name in ("address", "read_only", "agent_token", "agent_read_only_token")
+    }
+
+
+def read_moved(machine):
+    """Return the details of both names of each bug in `MOVED`, the older name first."""
+    return {
+        role: [machine.ask(f"errors/{sign_group(fail_in(release, role))}") for release in ("1.0", "1.1")]
+        for role in MOVED
+    }
+
+
+def read_free_text(machine):
+    return machine.ask(f"errors/{sign_group(FREE_TEXT[0])}")
+
+
+def read_rolled_back(machine):
+    (name,) = (row["signature"] for row in machine.ask("errors") if "billing" in row["services"])
+    return machine.ask(f"errors/{name}")
 
 
 def read_releases(machine):
@@ -339,6 +471,21 @@ def describe(machine, shop):
     }
 
 
+def describe_0_25(machine, shop):
+    moved, free_text, rolled_back = (
+        read_moved(machine),
+        read_free_text(machine),
+        read_rolled_back(machine),
+    )
+    groups = [each["group"] for each in (moved["filed"][0], free_text, rolled_back)]
+    return {
+        "moved": moved,
+        "free_text": {name: free_text[name] for name in ("group", "joined")},
+        "rolled_back": rolled_back,
+        "later_claims": {group: shop.claim(group) for group in groups},
+    }
+
+
 def without_owner(entry):
     entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "", ""
     return entry
@@ -358,6 +505,8 @@ def record(checkout, stack):
         use_features_of_0_9(first)
     count_in_the_past(first)
     first.cli("init", "--name", "shop")
+    if release not in BEFORE_0_25:
+        roll_back_in_the_past(first)
     with first:
         banned = join(first, third, release)
         first.cli("rotate-key", "--fleet" if release == "f80939c" else "--now")
@@ -377,6 +526,8 @@ def record(checkout, stack):
                 use_features_of_0_4(first)
             if release not in BEFORE_0_13:
                 own_faults = use_features_of_0_13(first, worker)
+            if release not in BEFORE_0_25:  # The light node then receives the pattern in its next call.
+                use_features_of_0_25(first, shop)
             if release not in BEFORE_0_18:
                 use_features_of_0_18(first, worker, stack)
             first.report(ERRORS["waiting"] | {"count": 3})
@@ -399,6 +550,8 @@ def record(checkout, stack):
                 }
             if release not in BEFORE_0_18:
                 shown |= {"releases": read_releases(first), "logged": read_logged(first, "lab-parcels")}
+            if release not in BEFORE_0_25:
+                shown |= describe_0_25(first, shop) | {"web": serve_web_page(first, reserve(stack))}
     if release not in BEFORE_0_4:
         first.cli("backup", "backup")
     if release not in FIRST_RELEASES:

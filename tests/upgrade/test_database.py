@@ -27,6 +27,8 @@ from node.store.store import read_entries
 from tests.fleet.harness import ROOT
 from tests.upgrade.stored import RELEASES, SINCE_0_9, unpack
 
+KINDS_OF_0_3 = ("rule", "pattern", "resolve", "erase", "job")
+KINDS_OF_0_4 = (*KINDS_OF_0_3, "invitation", "filer")
 KILLED = """
 import itertools, os, pathlib, sys
 from node.store import database
@@ -91,28 +93,12 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
     ("release", "kinds"),
     [
         ("125679b", ()),
-        ("0065cf7", ("rule", "pattern", "resolve", "erase", "job")),
-        ("7725e72", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer")),
-        ("4f0f847", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer", "warned")),
-        (
-            "0e419dd",
-            ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer", "warned", "labels"),
-        ),
-        (
-            "79bb508",
-            (
-                "rule",
-                "pattern",
-                "resolve",
-                "erase",
-                "job",
-                "invitation",
-                "filer",
-                "warned",
-                "labels",
-                "runs",
-            ),
-        ),
+        ("0065cf7", KINDS_OF_0_3),
+        ("7725e72", KINDS_OF_0_4),
+        ("4f0f847", (*KINDS_OF_0_4, "warned")),
+        ("0e419dd", (*KINDS_OF_0_4, "warned", "labels")),
+        ("79bb508", (*KINDS_OF_0_4, "warned", "labels", "runs")),
+        ("88f5eb5", (*KINDS_OF_0_4, "warned", "labels", "runs", "continues")),
     ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):
@@ -145,7 +131,7 @@ def test_monthly_counts_stay_and_match_the_marks_that_the_release_stored(release
 @pytest.mark.parametrize("release", SINCE_0_9)
 def test_warning_that_the_release_sent_is_not_repeated(release, tmp_path):
     before = unpack(release, tmp_path)["decisions"]
-    (sent,) = (value for kind, _, value in before if kind == "warned")
+    (sent,) = (value for kind, subject, value in before if kind == "warned" and subject != "digest")
     state, shared = tmp_path / "first/state", SharedState()
     alarms = [loss_alarm(load(state / "key").peer, "first", sent)]
     assert Reminders(shared).take_due(alarms, 0, sent + 60) == alarms

@@ -28,7 +28,7 @@ def test_markers_and_claims_name_the_same_issues(release, tmp_path):
     before = unpack(release, tmp_path)
     key = (tmp_path / "first/state/marker.key").read_bytes()
     assert len(before["claims"]) == 6
-    for group, fields in before["claims"].items():
+    for group, fields in (before["claims"] | before.get("later_claims", {})).items():
         claim = read_claim(json.dumps(fields), "sha")
         body = hidden_lines(before["issues"][claim.number - 1]["body"])
         assert claim.group == group

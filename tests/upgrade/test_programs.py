@@ -17,7 +17,7 @@ from node.store.store import read_entries, read_newest_samples
 from tests.integration.kit import FakeClock
 from tests.upgrade.machine import FIXTURES
 from tests.upgrade.programs import BOOT, ENVIRONMENT, keep_running
-from tests.upgrade.stored import SINCE_0_18, unpack
+from tests.upgrade.stored import SINCE_0_18, SINCE_0_25, unpack
 
 WITHOUT_BOOT_ID = {
     ("checkout", ENVIRONMENT, "2.0"),
@@ -29,6 +29,10 @@ WITH_BOOT_ID = {
     ("lab-labels", ENVIRONMENT, "6.0"),
     ("worker", "", ""),
 }
+ROLLED_BACK = {
+    ("billing", ENVIRONMENT, "7.0"),
+    ("billing", ENVIRONMENT, "7.1"),
+}  # These have no boot id.
 
 
 @pytest.mark.parametrize("release", SINCE_0_18)
@@ -39,14 +43,15 @@ async def test_run_files_name_their_programs_until_the_machine_reboots(release, 
 
     async def list_programs(boot):
         monkeypatch.setattr(run_files, "read_boot", lambda: boot)
-        with keep_running(spool, "2.1"):
+        with keep_running(spool, "2.1", one_byte=release in SINCE_0_25):
             return await run_files.RunFiles([spool], clock).list_programs()
 
+    without_boot_id = WITHOUT_BOOT_ID | (ROLLED_BACK if release in SINCE_0_25 else set())
     programs = await list_programs(BOOT)
-    assert {each[:3] for each in programs} == WITHOUT_BOOT_ID | WITH_BOOT_ID
+    assert {each[:3] for each in programs} == without_boot_id | WITH_BOOT_ID
     assert [each.release for each in programs if each.is_running] == ["2.1"]
     assert sorted(each.since for each in programs) == pytest.approx(starts, abs=0.001, rel=0)
-    assert {each[:3] for each in await list_programs("another boot")} == WITHOUT_BOOT_ID
+    assert {each[:3] for each in await list_programs("another boot")} == without_boot_id
 
 
 @pytest.mark.parametrize("release", SINCE_0_18)
@@ -67,10 +72,12 @@ def test_decisions_say_which_release_runs_and_which_release_it_replaced(release,
             names = ("last_seen", "since", "lease", "witness", "brief_runs", "follows_silence")
             assert [getattr(each.run, name) for name in names] == run
             found[service, each.name] = each.replaces, each.run.lease
+    rolled_back = {("billing", "7.0"): ("", 0), ("billing", "7.1"): ("7.0", 0)}
     assert found == {
         ("checkout", "2.0"): ("", 0),
         ("checkout", "2.1"): ("2.0", YOUNG_LEASE),
         ("indexer", "3.0"): ("", 0),
+        **(rolled_back if release in SINCE_0_25 else {}),
     }
 
 

@@ -4,6 +4,7 @@ import json
 import re
 import time
 from contextlib import ExitStack
+from itertools import pairwise
 
 import pytest
 
@@ -16,16 +17,21 @@ from tests.sender import error
 from tests.upgrade.machine import ERRORS, Machine
 from tests.upgrade.programs import HOST, keep_running
 from tests.upgrade.record import (
+    FREE_TEXT,
     SESSION,
+    fail_in,
+    read_free_text,
     read_lifetimes,
     read_lists,
     read_logged,
+    read_moved,
     read_occurrences,
     read_records,
     read_releases,
+    read_web_secrets,
     sign_group,
 )
-from tests.upgrade.stored import RELEASES, unpack
+from tests.upgrade.stored import RELEASES, SINCE_0_25, unpack
 
 SAME = (
     "signature",
@@ -52,7 +58,7 @@ def restore_github(hub, before):
             Shop(hub, hub.repository).act(
                 "close", number, state_reason=issue.get("state_reason", "not_planned")
             )
-    for group, claim in before["claims"].items():
+    for group, claim in (before["claims"] | before.get("later_claims", {})).items():
         sha = hub.commit(None, json.dumps(claim))
         assert hub.post("git/refs", {"ref": ref(group), "sha": sha}).is_success
 
@@ -63,12 +69,30 @@ def point_at(machine, other):
         path.write_text(re.sub(r"/ip4/127\.0\.0\.1/tcp/\d+", other.address, path.read_text()))
 
 
+def start_fleet(stack, release, before, directory):
+    hub = stack.enter_context(started())
+    restore_github(hub, before)
+    skew = before["now"] - time.time()
+    first = Machine(directory / "first", hub, reserve(stack), files=True, skew=skew)
+    second = Machine(directory / "second", hub, reserve(stack), skew=skew)
+    point_at(first, second)
+    point_at(second, first)
+    (second.state / "state.db").unlink()  # so it must accept old pages and decisions from the first
+    if "releases" in before:
+        stack.enter_context(
+            keep_running(first.directory / "spool", "2.1", one_byte=release in SINCE_0_25)
+        )
+    stack.enter_context(first)
+    stack.enter_context(second)
+    return hub, first, second
+
+
 def banned(machine):
     return [row["peer"] for row in machine.ask("peers") if row["reason"] == "BANNED"]
 
 
-def check_errors(machine, before):
-    for role, old in before["details"].items():
+def check_errors(machine, details):
+    for role, old in details.items():
         new = machine.ask(f"errors/{old['errors'][0]['signature']}")
         assert (new["mute"], new["joined"]) == (old["mute"], old["joined"]), role
         for was, row in zip(old["errors"], new["errors"], strict=True):
@@ -138,27 +162,69 @@ def check_logged(machine, before):
     )
 
 
+def list_links(moved):
+    return {
+        role: [(each["group"], each["joined"], each["links"]) for each in pair]
+        for role, pair in moved.items()
+    }
+
+
+def list_groups(machine):
+    return {row["signature"]: row["group"] for row in machine.ask("errors") if row["count"]}
+
+
+def check_links(machine, before):
+    """Two links hold, with the older name as the group. The split link and the wrong link stay ended."""
+    moved = before["moved"]
+    check_errors(machine, {(role, at): each for role in moved for at, each in enumerate(moved[role])})
+    check_part(list_links(moved), list_links(read_moved(machine)))
+
+
+def check_links_apply(machine, before):
+    """The newer names become frequent enough for issues of their own, but they share an issue or a mute."""
+    machine.report(fail_in("1.1", "filed", count=3), fail_in("1.1", "muted", count=3))
+    machine.ask("bundle", dry_run=False)
+    moved, issue = read_moved(machine), before["moved"]["filed"][0]["errors"][0]["issue"]
+    assert [row["issue"]["number"] for row in moved["filed"][1]["errors"]] == [issue["number"]] * 2
+    assert [row["state"] for row in moved["muted"][1]["errors"]] == ["muted"] * 2
+
+
+def check_open_pattern(machine, before):
+    """The pattern keeps its members, and counts a message that the release has never seen."""
+    check_part(before["free_text"], read_free_text(machine))
+    pattern = before["free_text"]["group"]
+    counted = machine.counts()[pattern]
+    machine.report(FREE_TEXT[-1] | {"count": 3})
+    machine.wait(lambda: machine.counts()[pattern] == counted + 3, "the count of the pattern")
+
+
+def check_rollback_note(machine, shop, before):
+    """The line about the rollback has survived the runs since the upgrade, and the next failure removes it."""
+    (row,) = before["rolled_back"]["errors"]
+    number = row["issue"]["number"]
+    note = before["issues"][number - 1]["body"].split("\n\n")[1]
+    assert note.startswith("**This error has occurred only in release 7.1, which no longer runs.**")
+    assert shop.issue(number)["body"].split("\n\n")[1] == note
+    machine.report(before["rolled_back"]["records"][0] | {"time": time.time() + machine.skew, "id": ""})
+
+    def is_removed():
+        machine.ask("bundle", dry_run=False)
+        body = shop.issue(number)["body"]
+        return "no longer runs" not in body and "error-aggregator-stopped" not in body
+
+    machine.wait(is_removed, "the removal of the line about the rollback")
+
+
 @pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.long
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
     before = unpack(release, tmp_path)
     with ExitStack() as stack:
-        hub = stack.enter_context(started())
-        restore_github(hub, before)
-        skew = before["now"] - time.time()
-        first = Machine(tmp_path / "first", hub, reserve(stack), files=True, skew=skew)
-        second = Machine(tmp_path / "second", hub, reserve(stack), skew=skew)
-        point_at(first, second)
-        point_at(second, first)
-        (second.state / "state.db").unlink()  # so it must accept old pages and decisions from the first
-        if "releases" in before:
-            stack.enter_context(keep_running(first.directory / "spool", "2.1"))
-        stack.enter_context(first)
-        stack.enter_context(second)
+        hub, first, second = start_fleet(stack, release, before, tmp_path)
 
         first.report(ERRORS["rare"], session=SESSION)  # the old release has counted this record
         waiting = before["details"].pop("waiting")["errors"][0]  # it may get its issue at any moment
-        check_errors(first, before)
+        check_errors(first, before["details"])
         check_list(
             first, [row for row in before.get("errors", []) if row["signature"] != waiting["signature"]]
         )
@@ -174,6 +240,11 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         if "releases" in before:
             check_releases(first, before)
             check_logged(first, before)
+        if release in SINCE_0_25:
+            check_links(first, before)
+            check_errors(first, {"rolled back": before["rolled_back"]})  # Its records have source lines.
+            assert read_web_secrets(first) == before["web"]
+            assert first.cli("config", "get", "notify.digest").strip() == "weekly"
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(
@@ -184,6 +255,10 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         second.wait(lambda: second.counts() == first.counts(), "the old counts")
         assert banned(first) == [before["banned"]]
         second.wait(lambda: banned(second) == [before["banned"]], "the ban")
+        if release in SINCE_0_25:
+            second.wait(lambda: list_groups(second) == list_groups(first), "the links")
+            check_open_pattern(first, before)
+            check_links_apply(first, before)
 
         again = ERRORS.keys() - {"rare", "earlier", "forgotten"}
         first.report(*(ERRORS[role] | {"count": 3} for role in sorted(again)))
@@ -197,10 +272,30 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         assert first.ask("bundles") == []
         states = [each["state"] for each in Shop(hub, hub.repository).issues()]
         assert states == [*(each["state"] for each in before["issues"]), "open"]
+        if release in SINCE_0_25:
+            check_rollback_note(first, Shop(hub, hub.repository), before)
 
         if (tmp_path / "worker").exists():
-            worker = Machine(tmp_path / "worker", hub, reserve(stack), skew=skew)
+            worker = Machine(tmp_path / "worker", hub, reserve(stack), skew=first.skew)
             point_at(worker, first)
             with worker:  # its stop hands the repeat over
                 worker.report(error(43, service="lab"))
             first.wait(lambda: first.counts()[sign_group(error(43))] == 2, "the light node's counts")
+
+
+@pytest.mark.parametrize("release", SINCE_0_25)
+@pytest.mark.slow
+def test_a_further_refactoring_extends_a_stored_link_and_restores_no_ended_link(release, tmp_path):
+    """This test is slow because a node that has just started makes no link until it has heard its fleet."""
+    before = unpack(release, tmp_path)
+    names = [sign_group(fail_in(each, "filed")) for each in ("1.0", "1.1", "1.2")]
+    number = before["moved"]["filed"][0]["errors"][0]["issue"]["number"]
+    with ExitStack() as stack:
+        _, first, _ = start_fleet(stack, release, before, tmp_path)
+        first.report(fail_in("1.1", "split"), fail_in("1.1", "ended"), fail_in("1.2", "filed", count=3))
+        first.wait(lambda: first.ask(f"errors/{names[-1]}")["links"], "the link of release 1.2")
+        first.ask("bundle", dry_run=False)
+        chain, moved = first.ask(f"errors/{names[-1]}"), read_moved(first)
+    assert [(each["continues"], each["name"]) for each in chain["links"]] == list(pairwise(names))
+    assert [row["issue"]["number"] for row in chain["errors"]] == [number] * 3
+    assert [each["joined"] for each in (*moved["split"], *moved["ended"])] == [[]] * 4

@@ -2,11 +2,14 @@
 
 The first report with a stack trace stands. A mere log line gives way to the wrapper, because one log statement may tell
 of many different bugs. A sentence that does not even name the exception is replaced by any later report of it.
+
+Programs send `vars(error)` as JSON, so to an encoder each mark must look like plain numbers, strings and sequences.
 """
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import sys
 from dis import opmap
 
@@ -31,6 +34,7 @@ RAISES = "__aggregator_raises__"  # It names the handler, and the lines in which
 _RAISE = opmap["RAISE_VARARGS"]
 # Python itself raises these at a `raise` instruction: for an `assert`, and for a value that is no exception.
 _IMPLICIT = (AssertionError, TypeError)
+_RESETS = frozenset(("with_traceback", "__traceback__"))
 
 
 class Catches:
@@ -45,10 +49,13 @@ class Catches:
 
     def __init__(self, exception: BaseException) -> None:
         self._most = 1
-        # By code and offset of a call in a handler: its count, and the traceback at the last time.
-        self._seen: dict[tuple[CodeType, int], tuple[int, TracebackType]] = {}
+        # By code and offset of a call in a handler: its count, and the identity of its last catch.
+        self._seen: dict[tuple[CodeType, int], tuple[int, object]] = {}
         if (traceback := exception.__traceback__) and exception is sys.exception():
-            self._seen[traceback.tb_frame.f_code, traceback.tb_frame.f_lasti] = 1, traceback
+            self._seen[traceback.tb_frame.f_code, traceback.tb_frame.f_lasti] = (
+                1,
+                _identify_catch(traceback),
+            )
 
     def is_further_failure(self, exception: BaseException) -> bool:
         """Whether the handler that reports it now has caught it more often than any handler before.
@@ -60,17 +67,36 @@ class Catches:
             return False
         place = traceback.tb_frame.f_code, traceback.tb_frame.f_lasti
         count, last = self._seen.get(place, (0, None))
-        if last is traceback or (count and not ends_handling(*place)):
+        if last == _identify_catch(traceback) or (count and not ends_handling(*place)):
             return False
-        self._seen[place] = count + 1, traceback
+        self._seen[place] = count + 1, _identify_catch(traceback)
         before, self._most = self._most, max(self._most, count + 1)
         return self._most > before
 
 
-class Mark(tuple[str, int]):
-    """The id and place of a report. A pool pickles the exception for the parent, and may then end this process.
+def _identify_catch(traceback: TracebackType) -> object:
+    """Return the id of the traceback, because the object would keep frames alive that the program may discard.
 
-    The parent takes it for reported. So `release` must hand the report over first.
+    A traceback only grows when its exception is raised again, so the id stays unique. But asyncio's tasks and
+    `raise error.with_traceback(None)` replace it, and its successor may get the same id. Only then is the object kept.
+    """
+    events = sys.modules.get("asyncio.events")
+    if events and events._get_running_loop():
+        return traceback
+    node: TracebackType | None = traceback
+    while node is not None:
+        code = node.tb_frame.f_code
+        if code.co_code[node.tb_lasti] == _RAISE and not _RESETS.isdisjoint(code.co_names):
+            return traceback
+        node = node.tb_next
+    return id(traceback)
+
+
+class Mark(list["Any"]):
+    """The id and place of a report. It is a list, because orjson refuses the subclasses of `tuple`.
+
+    A pool pickles the exception for the parent, and may then end this process. The parent takes the exception for
+    reported, so `release` must hand the report over first.
     """
 
     release: Callable[[], None]
@@ -146,13 +172,19 @@ def expect_raise(exception: BaseException) -> bool:
         return False
     code, offset = traceback.tb_frame.f_code, traceback.tb_frame.f_lasti
     # Most handlers raise nothing, and the search in the bytes is far quicker than the cache.
-    if _RAISE not in code.co_code[offset::2] or not (raises := list_raises_after(code, offset)):
+    if _RAISE not in code.co_code[offset::2] or not (raises := _list_raises(code, offset)):
         return False
     if _read(exception, RAISES, (0, None))[1] is raises:  # The same call has caught the object again.
         mark_sentence(exception, "")
     with contextlib.suppress(Exception):  # The class may refuse attributes.
         object.__setattr__(exception, RAISES, (id(traceback), raises))
     return True
+
+
+@functools.lru_cache(maxsize=256)
+def _list_raises(code: CodeType, offset: int) -> tuple[int, ...]:
+    """Each call in a handler gets a tuple of its own, so the identity of that tuple names the call."""
+    return tuple(list_raises_after(code, offset))
 
 
 def has_line(exception: BaseException) -> bool:

@@ -13,6 +13,7 @@ import sys
 from traceback import walk_stack, walk_tb
 
 from aggregator.client.capture import is_library, members_of
+from aggregator.client.hosts.variables import read_locals
 from aggregator.client.reraise import is_raised_again
 
 TYPE_CHECKING = False
@@ -174,7 +175,7 @@ def _is_incoming(exception: BaseException) -> bool:
         if not is_library(frame.f_code.co_filename):  # The program has used a connection directly.
             return any(map(_has_lost_caller, frames[:OUTER_FRAMES]))
         if module.startswith("websockets."):  # Both ends run the same code, but on different classes.
-            module = type(frame.f_locals.get("self")).__module__.replace("builtins", module)
+            module = type(read_locals(frame).get("self")).__module__.replace("builtins", module)
         if module.startswith(SERVERS):
             return True
         if module == "aiohttp.streams" and exception.args == (
@@ -190,13 +191,13 @@ def _has_lost_caller(frame: FrameType) -> bool:
     """Whether the frame serves a caller of `socketserver` or `asyncio.start_server` whose connection is broken."""
     if frame.f_code.co_name == "finish_request" and frame.f_globals.get("__name__") == "socketserver":
         try:
-            frame.f_locals["request"].getpeername()
+            read_locals(frame)["request"].getpeername()
         except OSError:
             return True
     writer: Any = getattr(sys.modules.get("asyncio.streams"), "StreamWriter", None)
-    with contextlib.suppress(AttributeError, KeyError):
+    with contextlib.suppress(AttributeError):
         arguments = frame.f_code.co_varnames[: frame.f_code.co_argcount] if writer else ()
-        for value in (frame.f_locals[name] for name in arguments):
+        for value in map(read_locals(frame).get, arguments):
             if type(value) is writer and value._protocol._client_connected_cb and value.is_closing():
                 return True
     return False

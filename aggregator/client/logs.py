@@ -28,6 +28,7 @@ from weakref import WeakValueDictionary
 
 from aggregator.client.capture import VARIABLE_CHARS, follow_chain
 from aggregator.client.hosts.coroutines import is_coroutine_function
+from aggregator.client.hosts.variables import read_locals, store_in_frame
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -200,13 +201,13 @@ class Scope:
                 left.log = self._log
 
 
-class _LeftScope(str):
-    """On an exception, for whatever reports it later. To `pickle` and `json` it is an empty text."""
+class _LeftScope(list[None]):
+    """Marks an exception for whatever reports it later. To `pickle` and to JSON encoders, it is an empty list."""
 
     log: Log
 
-    def __reduce__(self) -> tuple[type[str], tuple[()]]:
-        return str, ()
+    def __reduce__(self) -> tuple[type, tuple[()]]:
+        return list, ()
 
 
 def _find_left_scope(exception: BaseException) -> Log | None:
@@ -240,22 +241,25 @@ def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | 
         if not role:
             continue
         if role is WHOLE:
-            return _prefer_scope(frame.f_locals.setdefault(KEY, Log()), inherited)
+            return _prefer_scope(store_in_frame(frame, KEY, Log), inherited)
         if role is PART:
             outermost = frame
         elif role is STRAY:
             callers = list(frames)
             interrupted = _search(iter(callers), inherited)
             return _find_log_of_task([frame, *callers]) or (Log() if interrupted else None)
-        elif log := getattr(frame.f_locals.get("self"), KEY, None):
+        elif log := getattr(read_locals(frame).get("self"), KEY, None):
             return _prefer_scope(log, inherited)
     if inherited or outermost is None:
         return inherited
-    variables = outermost.f_locals
-    scope = variables.get("scope", {})
+    return _find_log_of_application(outermost)
+
+
+def _find_log_of_application(frame: FrameType) -> Log | None:
+    scope = read_locals(frame).get("scope", {}) if "scope" in frame.f_code.co_varnames else {}
     if scope.get("type") == "lifespan":  # the start and end of the program
         return None
-    return scope.get(KEY) or variables.setdefault(KEY, Log())
+    return scope.get(KEY) or store_in_frame(frame, KEY, Log)
 
 
 def _prefer_scope(log: Log, inherited: Log | None) -> Log:

@@ -7,6 +7,8 @@ import reprlib
 from dis import get_instructions
 from itertools import islice
 
+from aggregator.client.hosts.variables import read_locals
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import CodeType, FrameType
@@ -28,7 +30,7 @@ class ShortRepr(reprlib.Repr):
     def _find_operands(self) -> list[object]:
         """The constants of the line and the values of its variables: `order["tax"][country]` uses two keys."""
         constants, names = _read_line(self._frame.f_code, self._offset)
-        local, other = self._frame.f_locals, self._frame.f_globals
+        local, other = read_locals(self._frame), self._frame.f_globals
         values = [*constants, *(local.get(name, other.get(name)) for name in names)]
         return list(dict.fromkeys(each for each in values if type(each) in _KEY_TYPES))
 

@@ -27,6 +27,7 @@ from types import TracebackType
 from aggregator.client.authors.follow_ups import FollowUps
 from aggregator.client.authors.places import find_place
 from aggregator.client.capture import find_caller, is_library, read_message
+from aggregator.client.hosts.variables import read_locals
 from aggregator.client.ignored import is_callers_mistake, is_listed, is_stop
 from aggregator.client.log_call import LogCall
 from aggregator.client.look_ahead import shows_exception_next
@@ -272,7 +273,7 @@ class LoggedErrors:
             )
 
     def _report_traceback(self, lines: list[str]) -> None:
-        result = find_caller().f_locals.get("result")  # of Dask's worker
+        result = read_locals(find_caller()).get("result")  # of Dask's worker
         with contextlib.suppress(LookupError, TypeError):
             if result and find_report(result["actual_exception"]):  # the task has logged it
                 return

@@ -53,6 +53,9 @@ NAMES_KNOWN = 64  # So many names of exception types are cached, and as many nam
 SNIPPET_LINES = 3  # before the failing line, and after it
 SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep
+_LOG_HOOKS = (
+    "aggregator.client.logged.loggers"  # One of its functions claims to be in the file of `logging`.
+)
 VARIABLE_CHARS = 200
 USER_CHARS = 16  # hex digits of a hash
 
@@ -146,7 +149,7 @@ class Builder:
         return "\n".join(self._redact_log(lines)) if lines else ""
 
     def _exception(self, taken: ExceptionSnapshot) -> Map:
-        places = [frame for frame in taken.frames if not is_own(frame[0])]
+        places = [frame for frame in taken.frames if not is_own(frame[0]) and frame[2] != _LOG_HOOKS]
         frames = [self._frame(*place) for place in places]
         if self._with_source:
             self._add_snippet(frames, places)

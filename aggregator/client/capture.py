@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import sys
 import threading
+import time
 from types import FunctionType, ModuleType
 
 from aggregator import limits
@@ -78,6 +79,14 @@ class LogLine:
             self.text = record.getMessage()[:LINE_CHARS]
         except Exception:  # wrong arguments; logging complains only if a handler formats the line
             self.text = f"{str(record.msg)[:200]} <with arguments that do not match>"
+
+    @classmethod
+    def from_text(cls, level: str, logger: str, text: str, template: str | None) -> LogLine:
+        """Make the line that loguru or structlog is logging now."""
+        line = cls.__new__(cls)
+        line.template, line.time, line.level, line.logger = template, time.time(), level, logger
+        line.text, line.sent = text[:LINE_CHARS], ""
+        return line
 
 
 class ExceptionSnapshot:

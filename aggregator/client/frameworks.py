@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import logging
 import sys
 import traceback
 
@@ -28,7 +27,6 @@ if TYPE_CHECKING:
     from aggregator.client.settings import Settings
 
 SERVER_ERROR = 500
-REPORTED = "__aggregator_reported__"  # a key of a record of loguru that another sink has had
 
 
 class Frameworks:
@@ -49,8 +47,6 @@ class Frameworks:
             "hydra._internal.utils": self._hook_hydra,
             "django.core.management.base": self._hook_django_commands,
             "rich.traceback": self._hook_rich,  # Streamlit draws its exceptions with it.
-            "loguru._handler": self._hook_loguru,
-            "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
             "multiprocessing.pool": lambda module: self._hook_failed_work(module.ExceptionWithTraceback),
             "joblib.externals.loky.process_executor": lambda module: self._hook_failed_work(
@@ -190,53 +186,6 @@ class Frameworks:
         expected: Any = tuple(getattr(sender, "throws", ()))
         if not isinstance(exception, expected):
             self._hooks.capture("logging", exception)
-
-    def _hook_loguru(self, module: Any) -> None:
-        emit = module.Handler.emit
-
-        @functools.wraps(emit)
-        def emit_record(handler: Any, record: Any, *args: Any) -> None:
-            if record["level"].no < logging.ERROR:
-                emit(handler, record, *args)
-                return
-            is_new = REPORTED not in record  # each sink has its own handler
-            record[REPORTED] = True
-            # only the caller has the arguments, and before version 0.8 the template
-            call = sys._getframe(1).f_locals  # pyright: ignore[reportPrivateUsage]
-            given = record.get("template") or call.get("message")
-            template = given if isinstance(given, str) else ""
-            arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
-            fields = {  # They have the names that `logging` gives them.
-                "msg": call.get("message"),
-                "levelno": record["level"].no,
-                "funcName": record.get("function"),
-                "lineno": record.get("line"),
-            }
-            with self._hooks.log_error(
-                record["message"],
-                template,
-                record["exception"],
-                {**record.get("extra", {}), **fields},
-                is_new,
-                arguments=arguments,
-            ):
-                emit(handler, record, *args)
-
-        module.Handler.emit = emit_record
-
-    def _hook_structlog(self, output: Any) -> None:
-        """These loggers do not use `logging`. The first one is the default."""
-        for logger in (output.PrintLogger, output.WriteLogger, output.BytesLogger):
-            for method in ("error", "critical", "exception", "fatal"):
-                setattr(logger, method, self._report_and_write(getattr(logger, method)))
-
-    def _report_and_write(self, write: Callable[[Any, Any], None]) -> Callable[[Any, Any], None]:
-        @functools.wraps(write)
-        def write_error(logger: Any, text: Any) -> None:
-            with self._hooks.log_error(str(text)):
-                write(logger, text)
-
-        return write_error
 
     def _hook_end_of_children(self, util: Any) -> None:
         """An exception that ends a child is only printed, after the child has called this function."""

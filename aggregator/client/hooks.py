@@ -1,7 +1,7 @@
 """Hooks for errors that nobody caught, and for those that the program or a framework logs.
 
 Each hook also calls the one that was there before. The hook in `logging` sees the failures of most frameworks, because
-they log them with the exception. `frameworks` has the hooks for the others.
+they log them with the exception. It is in `logged`, and `frameworks` has the hooks for the other frameworks.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from aggregator.client.hosts import uwsgi
 from aggregator.client.ignored import CANCELLATIONS as CANCELLATIONS  # These paths were released.
 from aggregator.client.ignored import is_callers_mistake, is_stop
 from aggregator.client.killed_tasks import KilledTasks
+from aggregator.client.log_call import LogCall
 from aggregator.client.logged.errors import Error as Error
 from aggregator.client.logged.errors import LoggedErrors
 from aggregator.client.logged.errors import LoggedMessage as LoggedMessage
@@ -56,16 +57,17 @@ class Hooks:
         self._wanted = frozenset[str]()
         self._previous: dict[str, Callable[..., Any]] = {}
         self._errors = LoggedErrors(self)
-        self._loggers = Loggers(self, lambda: self._previous["logging"])
+        self._loggers = Loggers(self, self._errors)
         self._ours: dict[str, Callable[..., Any]] = {
             "main": self._on_end,
             "threads": self._on_thread_end,
             "unraisable": self._on_unraisable,
-            "logging": self._loggers.make_method(),
             "printed": self._make_print(),
         }
         self.killed_tasks = KilledTasks(client.report, lambda: client.settings)
         self._frameworks = Frameworks(self)
+        self._frameworks.add("loguru._handler", self._loggers.hook_loguru)
+        self._frameworks.add("structlog._output", self._loggers.hook_structlog)
         self._crash: BaseException | None = None  # a hook has seen it
 
     def hook_on_import(self, module: str, hook: Callable[[Any], None]) -> None:
@@ -92,8 +94,10 @@ class Hooks:
         for name, (module, attribute) in PLACES.items():
             if name in wanted and name not in self._previous:
                 self._previous[name] = getattr(module, attribute)
+                if name == "logging":
+                    self._ours[name] = self._loggers.wrap_call_handlers(self._previous[name])
                 setattr(module, attribute, self._ours[name])
-            elif name not in wanted and getattr(module, attribute) == self._ours[name]:
+            elif name not in wanted and getattr(module, attribute) == self._ours.get(name):
                 setattr(module, attribute, self._previous.pop(name))
 
     def _on_end(
@@ -187,6 +191,4 @@ class Hooks:
         hook: str = "logging",
     ) -> AbstractContextManager[None]:
         """Report an error that the program logs, and let it be logged. Another library may pass it on meanwhile."""
-        return self._errors.log_error(
-            text, template, exc_info, extra, is_new, arguments=arguments, hook=hook
-        )
+        return self._errors.log(LogCall(text, template, exc_info, arguments, extra or {}), is_new, hook)

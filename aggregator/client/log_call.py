@@ -10,6 +10,7 @@ from traceback import walk_stack, walk_tb
 
 from aggregator.client.authors.formats import find_format
 from aggregator.client.capture import is_library, read_message
+from aggregator.client.logged.structlog_calls import fill_in
 from aggregator.client.printed import find_crash
 from aggregator.client.reraise import find_told, is_raised_next, tells_of
 from aggregator.output import dask
@@ -49,7 +50,7 @@ class LogCall:
             if frame.f_code.co_name == "_proxy_to_logger":
                 event, fields = frame.f_locals["event"], frame.f_locals["event_kw"]
                 arguments = fields.get("positional_args") or ()
-                self.text = event % arguments if arguments else str(event)
+                self.text = fill_in(event, arguments)
                 self.template, self.exc_info = str(event), fields.get("exc_info")
                 # the default logger has filled in its arguments already
                 filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()

@@ -46,6 +46,7 @@ WHOLE = "whole"  # one call is one request or job; the innermost counts
 PART = "part"  # an application or middleware; without a known server, the outermost counts
 POOL = "pool"  # it runs work that another thread has submitted
 STRAY = "stray"  # the garbage collector calls it within any request, about an object of any other
+FORWARDER = "forwarder"  # it passes on a line that was kept already, perhaps to another logging library
 # name of the function: its role, and how the name of its module begins
 ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "handle_request": (WHOLE, "gunicorn.workers."),
@@ -71,6 +72,11 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "call_exception_handler": (STRAY, "asyncio."),
     "_on_stray_record": (STRAY, "aggregator.client.logged.loggers"),
     "_on_unraisable": (STRAY, "aggregator.client.hooks"),
+    "callHandlers": (FORWARDER, "logging"),
+    "_monitor": (FORWARDER, "logging.handlers"),  # the thread of a `QueueListener`
+    "emit": (FORWARDER, "loguru._handler"),
+    "_queued_writer": (FORWARDER, "loguru._handler"),  # the thread of a sink with `enqueue=True`
+    "msg": (FORWARDER, "structlog._output"),  # Its output may be redirected to a logger.
 }
 # Their lines are about a request even if the server writes them afterwards.
 ACCESS_LOGGERS = (
@@ -96,6 +102,7 @@ class Log:
 
 
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
+_FORWARDED = Log()  # It stands for the log of a line that is not kept.
 _roles: dict[int, tuple[str, CodeType]] = {}
 # Another thread cannot read `_of_task`, so the report of a hang finds a scope by the frame that has opened it.
 _open_scopes: WeakValueDictionary[int, Scope] = WeakValueDictionary()
@@ -114,8 +121,10 @@ class Logs:
         self._era = object()
 
     def append(self, line: LogLine, exception: BaseException | None = None) -> None:
-        """Keep a line that the caller logs, perhaps about `exception`."""
-        if self.length and ((log := find_log(exception)) or line.logger not in ACCESS_LOGGERS):
+        """Keep a line that the caller logs, perhaps about `exception`, unless a log handler writes that line."""
+        if not self.length or (log := find_log(exception, _FORWARDED)) is _FORWARDED:
+            return
+        if log or line.logger not in ACCESS_LOGGERS:
             self._open(log).append(line)
 
     def read_with_tags(
@@ -220,20 +229,28 @@ def _find_left_scope(exception: BaseException) -> Log | None:
     return None
 
 
-def find_log(exception: BaseException | None = None) -> Log | None:
-    """The log of a scope that `exception` has left, of the request or job that runs now, or of one that it ended."""
+def find_log(exception: BaseException | None = None, in_handler: Log | None = None) -> Log | None:
+    """The log of a scope that `exception` has left, of the request or job that runs now, or of one that it ended.
+
+    If `in_handler` is given, it is the result while a log handler runs.
+    """
     try:
+        running = _search(_walk_stack(), _of_task.get(), in_handler)
+        if exception is None or (running and running is in_handler):
+            return running or _find_log_of_thread()
         return (
-            (_find_left_scope(exception) if exception is not None else None)
-            or _search(_walk_stack(), _of_task.get())
-            or (_search(_walk_traceback(exception)) if exception is not None else None)
+            _find_left_scope(exception)
+            or running
+            or _search(_walk_traceback(exception))
             or _find_log_of_thread()
         )
     except Exception:  # the error matters more than its lines
         return Log()
 
 
-def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | None:
+def _search(
+    frames: Iterator[FrameType], inherited: Log | None = None, in_handler: Log | None = None
+) -> Log | None:
     """`frames`: innermost first. A server's frame beats `inherited`, which may come from an earlier request."""
     outermost: FrameType | None = None
     for frame in frames:
@@ -244,6 +261,9 @@ def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | 
             return _prefer_scope(store_in_frame(frame, KEY, Log), inherited)
         if role is PART:
             outermost = frame
+        elif role is FORWARDER:
+            if in_handler:
+                return in_handler
         elif role is STRAY:
             callers = list(frames)
             interrupted = _search(iter(callers), inherited)
@@ -324,7 +344,7 @@ def share_with_tasks(application: Any) -> None:
         try:
             return await call(self, scope, *args, **kwargs)
         except BaseException as exception:
-            _hide_own_frame(exception)
+            hide_own_frame(exception)
             raise
         finally:
             if _of_task.get() is log:  # the garbage collector may close a coroutine in any task
@@ -344,13 +364,13 @@ def share_with_loops(module: Any) -> None:
         try:
             return call(*args, **kwargs)
         except BaseException as exception:
-            _hide_own_frame(exception)
+            hide_own_frame(exception)
             raise
 
     _replace(module.BaseEventLoop, "call_soon_threadsafe", call_with_log)
 
 
-def _hide_own_frame(exception: BaseException) -> None:
+def hide_own_frame(exception: BaseException) -> None:
     """So a printed traceback has the same signature as without the library."""
     BaseException.with_traceback(exception, getattr(exception.__traceback__, "tb_next", None))
 

@@ -70,14 +70,16 @@ def _find_package(file: str) -> list[str]:
     return [file]
 
 
-def find_format(message: object, pathname: str, depth: int = 1) -> str | None:
+def find_format(
+    message: object, pathname: str, depth: int = 1, frame: FrameType | None = None
+) -> str | None:
     """Return the format string of the running log call, or None if the program itself makes the call.
 
     The result is empty if `message` is not a literal. `pathname` is the source file that the log record names.
-    The search begins `depth` frames above this function.
+    The search begins at `frame`, or else `depth` frames above this function.
     """
     try:
-        frame = sys._getframe(depth)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+        frame = frame or sys._getframe(depth)  # pyright: ignore[reportPrivateUsage] - `inspect` is slow to import
     except ValueError:  # The stack is not that deep.
         return ""
     while True:

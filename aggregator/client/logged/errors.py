@@ -56,7 +56,7 @@ from aggregator.client.reraise import (
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
+    from collections.abc import Callable, Generator
     from types import FrameType
     from typing import Any
 
@@ -93,7 +93,10 @@ class LoggedErrors:
             yield
             return
         text = f"{type(exception).__name__}: {read_message(exception)}"
-        with self.log_error(text, arguments=(exception,), hook="printed"), self.printing(exception):
+        with (
+            self.log(LogCall(text, "", None, (exception,), {}), True, "printed"),
+            self.printing(exception),
+        ):
             yield
 
     @contextlib.contextmanager
@@ -106,31 +109,32 @@ class LoggedErrors:
             self._logged.printed = outer
 
     @contextlib.contextmanager
-    def log_error(
-        self,
-        text: str,
-        template: str = "",
-        exc_info: Any = None,
-        extra: Mapping[str, Any] | None = None,
-        is_new: bool = True,
-        *,
-        arguments: Any = (),
-        hook: str = "logging",
-    ) -> Generator[None]:
-        """Report an error that the program logs, and let it be logged. Another library may pass it on meanwhile."""
-        outer = self._logged.text
-        call = LogCall(text, template, exc_info, arguments, extra or {})
+    def log(self, call: LogCall, is_new: bool, hook: str) -> Generator[None]:
+        """Like `begin`, for a block that writes the line."""
+        finish = self.begin(call, is_new, hook)
+        try:
+            yield
+        finally:
+            finish()
+
+    def begin(self, call: LogCall, is_new: bool = True, hook: str = "logging") -> Callable[[], None]:
+        """Report the error of `call`. Call the result once the line is written.
+
+        Until then, another library may pass the line on, which does not count again.
+        """
+        outer, text = self._logged.text, call.text
         is_new = is_new and self._hooks.is_set(hook) and (not outer or outer not in text)
         if is_new:
             self._report_logged(call, hook)
         self._logged.text = text
-        try:
-            yield
-        finally:
+
+        def finish() -> None:
             self._logged.text = outer
-        if is_new and self._hooks.is_set("wait") and not call.is_held:
-            with contextlib.suppress(Exception):
-                self._client.worker.hand_over()
+            if is_new and self._hooks.is_set("wait") and not call.is_held:
+                with contextlib.suppress(Exception):
+                    self._client.worker.hand_over()
+
+        return finish
 
     def _report_logged(self, call: LogCall, hook: str) -> None:
         if self._logged.is_busy:  # the text of an exception logs an error itself

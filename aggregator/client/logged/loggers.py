@@ -1,81 +1,118 @@
-"""The hook in `logging`."""
+"""The hooks in `logging`, loguru and structlog. Each hook keeps the line, and reports it if it is an error.
+
+loguru and structlog show DEBUG by default, and their rendered lines contain fields that must not reach an issue. So we
+keep only their messages, from the level INFO on. If one library forwards a line to another, only the first one keeps it
+(`logs.FORWARDER`), except that the line of structlog is read where it arrives (`structlog_calls`).
+"""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import logging
 import os
 import re
 import sys
+import threading
 import time
 
 from aggregator.client.authors.formats import find_format
 from aggregator.client.capture import LogLine
 from aggregator.client.hosts.forks import notice_fork
 from aggregator.client.ignored import is_complaint
-from aggregator.client.log_call import find_exception
+from aggregator.client.log_call import LogCall, find_exception
+from aggregator.client.logged.structlog_calls import find_structlog_call, read_structlog_line
+from aggregator.client.logs import hide_own_frame
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import FrameType
+    from typing import Any
 
     from aggregator.client.hooks import Hooks
+    from aggregator.client.logged.errors import LoggedErrors
+
+    Finish = Callable[[], None]  # See `LoggedErrors.begin`.
 
 # These loggers only repeat or accompany an error that another logger reports.
 REPEATED = ("django.server", "celery.redirected", "vllm.logging_utils.dump_input")
-# these loggers may get a substitute for the exception, which Celery can pickle
+# These loggers may get a substitute for the exception, which Celery can pickle.
 SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
 # uvicorn logs these right after the exception that has caused them.
 UVICORN_SUMMARIES = ("Application startup failed. Exiting.", "Application shutdown failed. Exiting.")
 SUMMARY_SECONDS = 10.0
+# The methods of structlog's own loggers, with the levels of their lines
+_STRUCTLOG_LEVELS = {
+    **dict.fromkeys(("info", "msg", "log"), "INFO"),
+    **dict.fromkeys(("warning", "warn"), "WARNING"),
+    **dict.fromkeys(("error", "exception"), "ERROR"),
+    **dict.fromkeys(("critical", "fatal"), "CRITICAL"),
+}
+
+
+class _LastRecord(threading.local):
+    """Identifies the record of loguru that this thread has last given to a sink, without keeping its values alive."""
+
+    elapsed = object()  # Each record has a `timedelta` of its own.
 
 
 class Loggers:
-    def __init__(self, hooks: Hooks, find_previous: Callable[[], Callable[..., None]]) -> None:
+    """The hooks of one client."""
+
+    def __init__(self, hooks: Hooks, errors: LoggedErrors) -> None:
         self._hooks = hooks
-        self._find_previous = find_previous
+        self._errors = errors
+        self._log = hooks.client.log
         self._uvicorn_failed = float("-inf")  # when uvicorn last logged an error, in monotonic seconds
         self.skipped_lines: dict[str, str] = {}  # Each logger has one regular expression.
 
-    def make_method(self) -> Callable[[logging.Logger, logging.LogRecord], None]:
-        """A function, because a bound method would not get the logger."""
+    def wrap_call_handlers(self, handle: Callable[..., None]) -> Callable[..., None]:
+        """Return a replacement for `Logger.callHandlers` that calls `handle`.
+
+        A handler may search the stack for the program's log call, as loguru's `InterceptHandler` does. It skips only
+        the frames of `logging`'s file. So we add a single frame, and that frame claims to be in the same file.
+        """
 
         def call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
-            if record.name == "asyncio" and record.levelno >= logging.ERROR:
-                self._on_stray_record(logger, record)
-            else:
-                self._on_record(logger, record)
+            is_stray = record.name == "asyncio" and record.levelno >= logging.ERROR
+            finish = None
+            try:
+                finish = self._on_stray_record(record) if is_stray else self._on_record(record)
+                handle(logger, record)
+            except BaseException as exception:
+                hide_own_frame(exception)
+                raise
+            finally:
+                if finish:
+                    finish()
 
+        call_handlers.__code__ = call_handlers.__code__.replace(co_filename=logging.__file__)
         return call_handlers
 
-    def _on_stray_record(self, logger: logging.Logger, record: logging.LogRecord) -> None:
-        """An event loop logs a failed task, perhaps within another request. `logs.ROLES` names this function."""
+    def _on_stray_record(self, record: logging.LogRecord) -> Finish | None:
+        """An event loop logs a failed task, perhaps within another request. `logs` and `origin` name this method."""
         if not self._hooks.is_set("logging") and record.exc_info:
             self._hooks.capture("asyncio", record.exc_info[1])
-        self._on_record(logger, record)
+        return self._on_record(record)
 
-    def _on_record(self, logger: logging.Logger, record: logging.LogRecord) -> None:
-        handle = self._find_previous()
+    def _on_record(self, record: logging.LogRecord) -> Finish | None:
         if not self._hooks.is_set("logging"):
-            handle(logger, record)
-            return
-        error: LogLine | None = None
-        with contextlib.suppress(Exception):  # the program must be able to log
+            return None
+        try:
             notice_fork()  # A later reset would discard this line together with the lines of the parent.
             # The three nearest frames are this method, `call_handlers` and `Logger.handle`.
             line = LogLine(record, find_format(record.msg, record.pathname, depth=4))
-            if record.levelno >= logging.ERROR and not self._is_noise(record, line.text):
-                error = line
-            self._hooks.client.log.append(line, find_exception(record.exc_info, line.text))
-        if error is None:
-            handle(logger, record)
-            return
-        template = record.msg if record.args and isinstance(record.msg, str) else ""
-        exc_info = record.exc_info
-        if exc_info and record.name in SUBSTITUTING:
-            exc_info = sys.exc_info()[1] or exc_info
-        with self._hooks.log_error(error.text, template, exc_info, vars(record), arguments=record.args):
-            handle(logger, record)
+            if "structlog" in sys.modules and (call := find_structlog_call(depth=4)):
+                if record.levelno >= logging.INFO:
+                    self._keep_structlog_line(call, record.getMessage(), line.level, line.logger)
+            else:
+                self._log.append(line, find_exception(record.exc_info, line.text))
+            if record.levelno < logging.ERROR or self._is_noise(record, line.text):
+                return None
+            return self._errors.begin(_read_record(record, line.text))
+        except Exception:  # The program must be able to log.
+            return None
 
     def _is_noise(self, record: logging.LogRecord, text: str) -> bool:
         """Whether a record of level error is about a caller's mistake, or repeats another report."""
@@ -88,6 +125,123 @@ class Loggers:
         if self._hooks.killed_tasks.take(record):
             return True
         return _is_repeated(record) or is_complaint(record.name, text, vars(record))
+
+    def hook_loguru(self, module: Any) -> None:
+        """loguru gives each record to one handler for each sink."""
+        emit, last = module.Handler.emit, _LastRecord()
+
+        @functools.wraps(emit)
+        def emit_record(handler: Any, record: Any, *args: Any) -> None:
+            is_new = record.get("elapsed") is not last.elapsed
+            finish = self._on_loguru_record(record, is_new)
+            try:
+                emit(handler, record, *args)
+            except BaseException as exception:
+                hide_own_frame(exception)
+                raise
+            finally:
+                last.elapsed = record.get("elapsed")
+                if finish:
+                    finish()
+
+        module.Handler.emit = emit_record
+
+    def _on_loguru_record(self, record: Any, is_new: bool) -> Finish | None:
+        level = record["level"].no
+        if level < logging.INFO or not self._hooks.is_set("logging"):
+            return None
+        if is_new and self._log.length:
+            with contextlib.suppress(Exception):  # The program must be able to log.
+                self._keep_loguru_line(record)
+        if level >= logging.ERROR:
+            with contextlib.suppress(Exception):
+                return self._errors.begin(_read_loguru_record(record, _read_loguru_call()), is_new)
+        return None
+
+    def _keep_loguru_line(self, record: Any) -> None:
+        notice_fork()
+        level, logger, text = record["level"].name, str(record["name"]), str(record["message"])
+        # The four nearest frames are this method, `_on_loguru_record`, `emit_record` and loguru's `_log`.
+        if "structlog" in sys.modules and (call := find_structlog_call(depth=5)):
+            self._keep_structlog_line(call, text, level)
+            return
+        file = record["file"].path
+        template = find_format(record.get("template"), file, depth=5)
+        if template == "" and "template" not in record:
+            template = find_format(_read_loguru_call().get("message"), file, depth=5)
+        line = LogLine.from_text(level, logger, text, template)
+        self._log.append(line, find_exception(record["exception"], line.text))
+
+    def hook_structlog(self, output: Any) -> None:
+        """These loggers do not use `logging`. The first one is the default."""
+        for logger in (output.PrintLogger, output.WriteLogger, output.BytesLogger):
+            for method, level in _STRUCTLOG_LEVELS.items():
+                setattr(logger, method, self._wrap_structlog_method(getattr(logger, method), level))
+
+    def _wrap_structlog_method(self, write: Callable[..., None], level: str) -> Callable[..., None]:
+        @functools.wraps(write)
+        def write_line(logger: Any, *args: Any, **kwargs: Any) -> None:
+            finish = self._on_structlog_line(args[0] if args else kwargs.get("message"), level)
+            try:
+                write(logger, *args, **kwargs)
+            except BaseException as exception:
+                hide_own_frame(exception)
+                raise
+            finally:
+                if finish:
+                    finish()
+
+        return write_line
+
+    def _on_structlog_line(self, rendered: object, level: str) -> Finish | None:
+        if not self._hooks.is_set("logging"):
+            return None
+        with contextlib.suppress(Exception):  # The program must be able to log.
+            notice_fork()
+            if call := find_structlog_call(depth=3):
+                text = (
+                    rendered.decode(errors="replace") if isinstance(rendered, bytes) else str(rendered)
+                )
+                self._keep_structlog_line(call, text, level)
+            if level in ("ERROR", "CRITICAL"):
+                return self._errors.begin(LogCall(str(rendered), "", None, (), {}))
+        return None
+
+    def _keep_structlog_line(self, call: FrameType, rendered: str, level: str, logger: str = "") -> None:
+        with contextlib.suppress(Exception):  # The error matters more than its line.
+            if self._log.length and (line := read_structlog_line(call, rendered, level, logger)):
+                exc_info = call.f_locals["event_kw"].get("exc_info")
+                self._log.append(line, find_exception(exc_info, line.text))
+
+
+def _read_record(record: logging.LogRecord, text: str) -> LogCall:
+    template = record.msg if record.args and isinstance(record.msg, str) else ""
+    exc_info = record.exc_info
+    if exc_info and record.name in SUBSTITUTING:
+        exc_info = sys.exc_info()[1] or exc_info
+    return LogCall(text, template, exc_info, record.args, vars(record))
+
+
+def _read_loguru_call() -> dict[str, Any]:
+    """Return the variables of the function that has made the record. Before loguru 0.8, only it has the template."""
+    frame = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    while frame.f_back is not None and frame.f_code.co_name != "_log":
+        frame = frame.f_back
+    return frame.f_locals if frame.f_code.co_name == "_log" else {}
+
+
+def _read_loguru_record(record: Any, call: dict[str, Any]) -> LogCall:
+    given = record.get("template") or call.get("message")
+    template = given if isinstance(given, str) else ""
+    arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
+    fields = {  # They have the names that `logging` gives them.
+        "msg": call.get("message"),
+        "levelno": record["level"].no,
+        "funcName": record.get("function"),
+        "lineno": record.get("line"),
+    }
+    extra = {**record.get("extra", {}), **fields}
+    return LogCall(record["message"], template, record["exception"], arguments, extra)
 
 
 def _is_repeated(record: logging.LogRecord) -> bool:

@@ -13,7 +13,7 @@ import traceback
 
 from aggregator.client.authors.formats import installers
 from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
-from aggregator.client.marks import inherit_report
+from aggregator.client.marks import inherit_report, replaces_line
 from aggregator.client.printed import is_drawn
 
 TYPE_CHECKING = False
@@ -49,6 +49,9 @@ class Frameworks:
             "rich.traceback": self._hook_rich,  # Streamlit draws its exceptions with it.
             "multiprocessing.util": self._hook_end_of_children,
             "multiprocessing.pool": lambda module: self._hook_failed_work(module.ExceptionWithTraceback),
+            "concurrent.futures.process": lambda module: self._hook_failed_work(
+                module._ExceptionWithTraceback
+            ),
             "joblib.externals.loky.process_executor": lambda module: self._hook_failed_work(
                 module._ExceptionWithTraceback
             ),
@@ -224,9 +227,9 @@ class Frameworks:
         @functools.wraps(initialise)
         def release_and_initialise(instance: Any, exception: Any, *args: Any, **kwargs: Any) -> None:
             with contextlib.suppress(Exception):
-                inherit_report(
-                    exception
-                )  # The mark travels with the exception, so the parent does not count it.
+                # A report's mark travels with the exception, so the parent does not count it again.
+                if not inherit_report(exception) and replaces_line(exception):
+                    self._hooks.capture("logging", exception)  # The parent could not withdraw the line.
                 self._hooks.client.release_held()
             initialise(instance, exception, *args, **kwargs)
 

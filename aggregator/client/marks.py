@@ -191,6 +191,12 @@ def has_line(exception: BaseException) -> bool:
     return bool(_read(exception, LINE, ""))
 
 
+def replaces_line(exception: BaseException) -> bool:
+    """Whether a report of `exception` would withdraw a line that one of its handlers has logged."""
+    causes = list(_list_causes(exception))
+    return any(map(has_line, causes)) or any(_read(each, SENTENCE, "") for each in (exception, *causes))
+
+
 def take_line(wrapper: BaseException) -> str:
     """Remove the mark of `mark_line` from a cause of `wrapper`. Returns its id, or ""."""
     return _take_mark(_list_causes(wrapper), LINE)

@@ -251,6 +251,7 @@ class Capture:
         "id",
         "is_foreign",
         "is_from_elsewhere",
+        "is_replaceable",
         "log_bytes",
         "log_fields",
         "logged_format",
@@ -304,6 +305,7 @@ class Capture:
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
         self.counted = False  # likewise
         self.held_since = float("-inf")  # monotonic seconds; see `queue`
+        self.is_replaceable = False  # A later report of the same failure may withdraw this held record.
         self.place: tuple[object, ...] = ()  # the lines and options of its key, if it may be folded
         self.settings: Settings | None = (
             None  # The program may call `install` again while the record waits.

@@ -158,9 +158,10 @@ class Client:
         may_fold = options.pop("may_fold", "answer" not in options)
         origin, user = find_origin(exception, options["handled"], extra)
         user = user if options.get("user") is None else options["user"]
-        key = self._worker.choose_key(
-            (lines, _grouping(options, self._deployment), messages), user, may_fold
-        )
+        grouping = _grouping(options, self._deployment)
+        if options.get("is_replaceable") and not may_fold:
+            grouping += (self._worker.choose_slot(),)
+        key = self._worker.choose_key((lines, grouping, messages), user, may_fold)
         will_raise = bool(place) and expect_raise(exception)
         record_id = self._worker.repeat(key, 1)
         if not record_id:

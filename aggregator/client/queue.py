@@ -13,6 +13,8 @@ While the node is away, records go to disk. Errors from lines that are already t
 program that always fails does not fill the disk. SIGKILL loses at most the repeats of the last minute.
 
 The record of an exception that is raised further is held for a moment, because the program may yet tell more about it.
+A line that its handler logs before a `raise` is held, too. It is held even in a crowded queue, because it would become
+a second error if it were sent before its exception replaces it.
 """
 
 from __future__ import annotations
@@ -48,7 +50,7 @@ FEW = 32  # A place with fewer waiting records has not filled the queue, so its 
 SINGLES, SINGLES_SECONDS = 1_000, 900.0
 PAUSE_SECONDS = 60.0
 HOLD_SECONDS = 2.0
-HELD = 32  # with so many waiting records, none is held
+HELD = 32  # From this many waiting records on, only those that may be replaced are held.
 FOLD_SECONDS = 1.0
 FOLDED = 256  # From this load on, folded records do not wait, so that they never cause different errors to be added up.
 PLACES = 512  # that are remembered while the node is away; then all are forgotten
@@ -246,10 +248,12 @@ class RecordQueue:
             return min((self._hold_left(*each, now) for each in oldest), default=0.0)
 
     def _hold_left(self, key: Key, record: Capture, now: float) -> float:
+        left = record.held_since + HOLD_SECONDS - now
+        if left > 0 and record.is_replaceable and self._count_distinct() < BY_PLACE:
+            return left
         if due := self._folded.get(key):
             return max(0.0, due - now)
-        may_hold = self._count_distinct() - len(self._folded) < HELD
-        return max(0.0, record.held_since + HOLD_SECONDS - now) if may_hold else 0.0
+        return max(0.0, left) if self._count_distinct() - len(self._folded) < HELD else 0.0
 
     def _has_room(self, size: int, ended: bool) -> bool:
         if ended:
@@ -264,7 +268,11 @@ class RecordQueue:
         with self._lock:
             if not away:
                 self._written.clear()
+            # Hundreds of lines may be held, and the sender passes them for each new record.
+            expired = math.inf if is_flush or self._count_distinct() >= BY_PLACE else now - HOLD_SECONDS
             for key, record in self._records.items():
+                if record.is_replaceable and record.held_since > expired:
+                    continue
                 if not is_flush and self._hold_left(key, record, now):
                     continue
                 if not away or record.ended or self._may_write(key[:2], now):

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 GRACE_SECONDS = 1.0  # that a flush may take longer, to write to the disk
 # the same when the program ends: a busy machine needs some time for the last thousand records
 END_SECONDS = 10.0
+SLOT_SECONDS = 0.1  # Held lines share a record only if they are logged within one such interval.
 
 
 class Flush:
@@ -100,6 +101,14 @@ class Worker:
         if (is_single or new_user) and any(map(os.path.exists, socket_paths(self._settings()))):
             return (*key, new_user, object())
         return key
+
+    def choose_slot(self) -> int:
+        """Return the part of a held line's key that keeps it from joining an older record, whose hold would end early.
+
+        While the node is away, the lines of one place must share a key, so that they do not fill the spool.
+        """
+        is_away = self._sender and self._sender.is_away()
+        return 0 if is_away else int(time.monotonic() / SLOT_SECONDS)
 
     def _fold(self, key: Key) -> Key | None:
         """Return the key for all repeats of this error, if they are worth adding up and are known to be one error."""

@@ -201,7 +201,7 @@ class LoggedErrors:
             place = find_place(caller, call.extra)
             options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(place)[:2])
         is_replaceable = call.is_held and not find_report(exception) and is_translated_next(exception)
-        self._report_exception(exception, call.text, hook, options)
+        self._report_exception(exception, call.text, hook, options | {"is_replaceable": is_replaceable})
         if is_replaceable:
             mark_replaceable(exception)
 
@@ -240,7 +240,7 @@ class LoggedErrors:
         """Report the text of a call as an error of its own, and return the id of the record."""
         line = Error(call.text).with_traceback(TracebackType(None, place, place.f_lasti, place.f_lineno))
         # A held line may still be withdrawn, so its record must not be due before that.
-        options["may_fold"] = not call.is_held
+        options["may_fold"], options["is_replaceable"] = not call.is_held, call.is_held
         if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
             options["message_format"] = options["logged_format"]
         self._hooks.capture(hook, line, fingerprint=call.make_fingerprint(place), **options)

@@ -1,0 +1,143 @@
+"""A program behaves with the library as it does without it."""
+
+import sys
+import textwrap
+
+import pytest
+
+from tests.integration.client import handlers
+from tests.integration.client.reports import count, report
+from tests.integration.fake_node import FakeNode
+from tests.integration.programs import run
+
+NOTICE = "An error occurred and has been automatically reported"
+
+
+def run_twice(folder, program, **variables):
+    """Return the results without the library and with it."""
+    alone = run(folder, program, AGGREGATOR_DISABLED="1")
+    with FakeNode(folder / "ingest.sock") as node:
+        watched = run(folder, program, **variables)
+    assert node.records, watched.stderr
+    return alone, watched
+
+
+def split_cases(output):
+    return dict(case.split("\n", 1) for case in output.split("# ")[1:])
+
+
+@pytest.mark.parametrize("variables", [{}, {"WITH_VARIABLES": "1"}], ids=["default", "with_variables"])
+def test_handlers_observe_the_same_with_and_without_the_library(tmp_path, variables):
+    program = handlers.write_program()
+    alone, watched = run_twice(tmp_path, program, **variables)
+    expected, found = split_cases(alone.stdout), split_cases(watched.stdout)
+    assert len(expected) == program.count("\nplay("), alone.stderr
+    for name, observed in expected.items():
+        assert found.get(name) == observed, name
+    assert (watched.returncode, watched.stderr) == (alone.returncode, alone.stderr)
+
+
+@pytest.mark.parametrize(
+    ("ending", "status"),
+    [
+        ("raise", 1),
+        pytest.param("raise Refused()", 1, marks=pytest.mark.long),
+        pytest.param("sys.exit(3)", 3, marks=pytest.mark.long),
+        # The program's log handler fails, so the traceback passes through our hook.
+        pytest.param(
+            "forwarded.handlers[0].emit = fail; forwarded.error('no')", 1, marks=pytest.mark.long
+        ),
+    ],
+)
+def test_program_ends_with_the_same_status_and_traceback(tmp_path, ending, status):
+    handler = f"try: fail()\nexcept Failure:\n  log.error('no batch')\n  {ending}\n"
+    alone, watched = run_twice(tmp_path, handlers.HEAD + handler)
+    assert (alone.returncode, watched.returncode) == (status, status)
+    assert watched.stderr.partition(NOTICE)[0] == alone.stderr
+
+
+@pytest.mark.long
+def test_variables_survive_a_log_call_of_a_tracer_of_eval_or_of_a_module(tmp_path):
+    program = handlers.HEAD + textwrap.dedent("""
+        def trace(frame, event, argument):
+            if frame.f_code.co_name == "serve":
+                log.info("traced")
+                return trace
+        def serve(environ, start_response):
+            size = 512
+            exec("half = size // 2", None, sys._getframe().f_locals)
+            log.error("no batch")
+            print(size, environ, eval("log.info('in eval') or (size, half)", None, sys._getframe().f_locals))
+        serve({}, None)
+        for hook in (sys.settrace, sys.setprofile):
+            hook(trace)
+            serve({}, None)
+            hook(None)
+        class Model:
+            layers = 4
+            try: fail()
+            except Failure: log.exception("no model")
+            print(layers)
+    """)
+    alone, watched = run_twice(tmp_path, program, WITH_VARIABLES="1")
+    assert alone.stdout.count("512 {} (512, 256)") == 3, alone.stderr
+    assert (watched.stdout, watched.stderr) == (alone.stdout, alone.stderr)
+
+
+@pytest.mark.long
+def test_function_that_names_vars_keeps_its_request_log_and_the_name_of_its_error(tmp_path):
+    (record,) = report(tmp_path, """
+        class Audit(logging.Logger):
+            def complain(self, text):
+                self.error(text, extra={"level": vars(self)["level"]})
+        def app(environ, start_response):
+            log.warning("serving %(environ)s" % locals())
+            if environ == "Bob": Audit("audit").complain("no parcel")
+        app("Ann", None)
+        app("Bob", None)
+    """)  # fmt: skip
+    assert [line.partition(": ")[2] for line in record["logs"]] == ["serving Bob", "no parcel"]
+    assert record["exceptions"][0]["frames"][0]["function"] == "app"
+
+
+@pytest.mark.long
+def test_variables_of_a_function_that_names_locals_are_sent_only_if_reading_is_harmless(tmp_path):
+    (record,) = report(tmp_path, """
+        def pack(parcel): weigh()
+        def render(page): pack(7); return locals()
+        render("cart")
+    """, ", with_variables=True")  # fmt: skip
+    found = {each["function"]: each.get("variables") for each in record["exceptions"][0]["frames"]}
+    assert found["pack"] == {"parcel": "7"}
+    assert found["render"] == ({"page": "'cart'"} if sys.version_info >= (3, 13) else None)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "failure",
+    [
+        "raise kept",
+        "raise kept.with_traceback(None)",
+        "kept.__traceback__ = None; raise kept",
+        "future.result()",
+    ],
+)
+def test_stored_exception_counts_once_for_each_catch_although_its_traceback_is_not_kept(
+    tmp_path, failure
+):
+    records = report(tmp_path, f"""
+        import asyncio
+        kept = KeyError("grams")
+        def load(future): {failure}
+        def serve(future):
+            for _ in range(20):
+                try: load(future)
+                except KeyError:
+                    for logger in (log, logging.root): logger.exception("no model")
+        async def main():
+            future = asyncio.get_running_loop().create_future()
+            future.set_exception(kept)
+            serve(future)
+        asyncio.run(main()) if "future" in {failure!r} else serve(None)
+    """)  # fmt: skip
+    assert count(records) == {"KeyError": 20}

@@ -221,7 +221,7 @@ except Refused: {}
     [
         ("log.exception('why')", "pass", "KeyError"),
         ("log.exception('why')", "log.exception('failed')", "KeyError"),
-        ("log.error('left out')", "pass", "left out"),
+        ("log.error('left out')", "pass", "Refused"),
     ],
 )
 def test_held_report_of_a_worker_arrives_before_its_pool_kills_it(tmp_path, call, parent, expected):

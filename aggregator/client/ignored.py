@@ -195,9 +195,9 @@ def _has_lost_caller(frame: FrameType) -> bool:
         except OSError:
             return True
     writer: Any = getattr(sys.modules.get("asyncio.streams"), "StreamWriter", None)
-    with contextlib.suppress(AttributeError):
+    with contextlib.suppress(AttributeError, KeyError):
         arguments = frame.f_code.co_varnames[: frame.f_code.co_argcount] if writer else ()
-        for value in map(read_locals(frame).get, arguments):
+        for value in (read_locals(frame)[name] for name in arguments):
             if type(value) is writer and value._protocol._client_connected_cb and value.is_closing():
                 return True
     return False

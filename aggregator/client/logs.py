@@ -276,7 +276,7 @@ def _search(
 
 
 def _find_log_of_application(frame: FrameType) -> Log | None:
-    scope = read_locals(frame).get("scope", {}) if "scope" in frame.f_code.co_varnames else {}
+    scope: Any = read_locals(frame).get("scope", {}) if "scope" in frame.f_code.co_varnames else {}
     if scope.get("type") == "lifespan":  # the start and end of the program
         return None
     return scope.get(KEY) or store_in_frame(frame, KEY, Log)
@@ -299,7 +299,8 @@ def _learn_role(frame: FrameType) -> tuple[str, CodeType]:
 
 
 def _walk_stack() -> Iterator[FrameType]:
-    frame: FrameType | None = sys._getframe(2)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    """Yield the callers of the function that has passed this generator to `_search`."""
+    frame: FrameType | None = sys._getframe(3)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
     while frame is not None:
         yield frame
         frame = frame.f_back

@@ -39,9 +39,10 @@ def _is_logger(frame: FrameType) -> bool:
     return issubclass(_find_class(frame), (logging.Logger, logging.LoggerAdapter))
 
 
-def _find_class(method: FrameType) -> type:
+def _find_class(method: FrameType) -> Any:
     """Return the class of `self`, or the class that defines the method if its variables must not be read."""
     if variables := read_locals(method):
-        return type(variables.get("self"))  # `isinstance` would wake a lazy object of the program.
+        # `isinstance` would wake a lazy object of the program.
+        return type(variables.get("self"))  # pyright: ignore[reportUnknownVariableType]
     owner = method.f_globals.get(method.f_code.co_qualname.rpartition(".")[0], object)
     return owner if issubclass(type(owner), type) else object

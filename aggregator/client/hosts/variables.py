@@ -17,14 +17,14 @@ import sys
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-    from types import FrameType
+    from types import CodeType, FrameType
     from typing import Any, TypeVar
 
     T = TypeVar("T")
 
 _HAS_SNAPSHOTS = sys.version_info < (3, 13) and sys.implementation.name == "cpython"
 _IS_FUNCTION = 0x01  # inspect.CO_OPTIMIZED
-# The frame, the caller of `_empty_snapshot`, that function and `getrefcount` each refer to a snapshot.
+# The frame, the caller of `_may_empty`, that function and `getrefcount` each refer to a snapshot.
 _OWN_REFERENCES = 4
 
 
@@ -37,7 +37,8 @@ def read_locals(frame: FrameType) -> Mapping[str, Any]:
         return {}
     snapshot = frame.f_locals
     variables = snapshot.copy()
-    _empty_snapshot(frame, snapshot)
+    if _may_empty(frame, snapshot):
+        _remove_variables(snapshot, code)
     return variables
 
 
@@ -48,18 +49,24 @@ def store_in_frame(frame: FrameType, key: str, create: Callable[[], T]) -> T:
     """
     snapshot = frame.f_locals
     value = snapshot.get(key) or snapshot.setdefault(key, create())
-    if _HAS_SNAPSHOTS:
-        _empty_snapshot(frame, snapshot)
+    if not _HAS_SNAPSHOTS or not _may_empty(frame, snapshot):
+        return value
+    if "exec" in frame.f_code.co_names:
+        _remove_variables(snapshot, frame.f_code)
+    else:  # This is faster, which matters because it runs for each log line of a request.
+        snapshot.clear()
+        snapshot[key] = value
     return value
 
 
-def _empty_snapshot(frame: FrameType, snapshot: dict[str, Any]) -> None:
-    """Remove the function's variables. Other keys stay, because `exec` and `store_in_frame` have no other place."""
-    if sys.getrefcount(snapshot) > _OWN_REFERENCES:  # The program is using it, as during `eval`.
-        return
-    # When a debugger's or profiler's callback returns, Python deletes each variable that the snapshot lacks.
-    if frame.f_trace or sys.gettrace() or callable(sys.getprofile()):
-        return
-    code = frame.f_code
+def _remove_variables(snapshot: dict[str, Any], code: CodeType) -> None:
+    """Other keys stay, because `exec` and `store_in_frame` have no other place for their values."""
     for name in code.co_varnames + code.co_cellvars + code.co_freevars:
         snapshot.pop(name, None)
+
+
+def _may_empty(frame: FrameType, snapshot: dict[str, Any]) -> bool:
+    if sys.getrefcount(snapshot) > _OWN_REFERENCES:  # The program is using it, as during `eval`.
+        return False
+    # When a debugger's or profiler's callback returns, Python deletes each variable that the snapshot lacks.
+    return not (frame.f_trace or sys.gettrace() or callable(sys.getprofile()))

@@ -1,0 +1,109 @@
+"""Measures what a log call costs a program, beside an earlier release: `python -m tests.benchmarks.log_calls`.
+
+Three workers take turns: one without the library, one with the earlier release, and one with this checkout. Each logs
+to /dev/null, 20 frames deep, with a number in each message. The times are CPU times of all threads.
+"""
+
+import argparse
+import subprocess
+import sys
+from contextlib import ExitStack
+from statistics import median
+
+from tests.benchmarks.sdk_port import node_with_port
+from tests.fleet.harness import ROOT
+from tests.integration.programs import environment
+from tests.releases import unpack_release
+
+WORKER = """
+import logging, os, sys, time
+import aggregator, loguru
+
+aggregator.install("depot", "1.4")
+logging.basicConfig(level=logging.INFO, filename=os.devnull)
+log, guru = logging.getLogger("depot"), loguru.logger
+guru.remove()
+guru.add(os.devnull)
+
+def deliver(parcel, depth=20):
+    if depth:
+        return deliver(parcel, depth - 1)
+    raise LookupError(f"parcel {parcel} is not in the depot")
+
+def logging_line(parcel):
+    log.info("scanned parcel %d", parcel)
+
+def loguru_line(parcel):
+    guru.info("scanned parcel {}", parcel)
+
+def logged_exception(parcel):
+    try:
+        deliver(parcel)
+    except LookupError:
+        log.exception("parcel %d was not delivered", parcel)
+
+def repeat(call, parcels, depth=20):
+    if depth:
+        return repeat(call, parcels, depth - 1)
+    for parcel in parcels:
+        call(parcel)
+
+def application(call, parcels, environ, start_response):
+    path, user, status = environ["PATH_INFO"], None, 200
+    repeat(call, parcels)
+
+for turn, line in enumerate(sys.stdin):
+    name, count = line.split()
+    parcels = range(turn * 10_000, turn * 10_000 + int(count))
+    began = time.process_time()
+    if name == "line_in_request":
+        application(logging_line, parcels, {"PATH_INFO": "/"}, None)
+    else:
+        repeat(globals()[name], parcels)
+    aggregator.flush(60)
+    print((time.process_time() - began) / len(parcels), flush=True)
+"""
+# These are the calls of one turn. Only the first 1,000 exceptions get a record each, and later ones are folded.
+CALLS = {"logging_line": 2_000, "line_in_request": 2_000, "loguru_line": 2_000, "logged_exception": 20}
+TURNS = 45
+
+
+def time_turns(workers, name):
+    """Return the seconds of one call for each turn and worker."""
+    turns = []
+    for turn in range(TURNS):
+        times = {}
+        for worker in workers if turn % 2 else workers[::-1]:
+            print(name, CALLS[name], file=worker.stdin, flush=True)
+            times[worker] = float(worker.stdout.readline())
+        turns.append([times[worker] for worker in workers])
+    return turns
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--before", default="88f5eb57", help="the commit to compare with")
+    earlier = unpack_release(parser.parse_args().before)
+    with node_with_port() as (node, _), ExitStack() as stack:
+        (script := node.directory / "worker.py").write_text(WORKER)
+
+        def start(source, **variables):
+            variables |= {"PYTHONPATH": str(source), "AGGREGATOR_SOCKET": str(node.socket)}
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+            env = environment(node.directory, **variables)
+            return stack.enter_context(subprocess.Popen([sys.executable, script], env=env, **pipes))
+
+        workers = [start(ROOT, AGGREGATOR_DISABLED="1"), start(earlier), start(ROOT)]
+        added = {}
+        for name in CALLS:
+            turns = time_turns(workers, name)
+            added[name] = median(now - bare for bare, _, now in turns)
+            whole = median(now / before for _, before, now in turns)
+            print(
+                f"{name}: {whole:.2f} times the earlier cost; the library adds {added[name] * 1e6:.1f} µs"
+            )
+        print(f"added to loguru / added to logging: {added['loguru_line'] / added['logging_line']:.2f}")
+
+
+if __name__ == "__main__":
+    main()

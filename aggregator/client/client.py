@@ -39,6 +39,7 @@ from aggregator.client.marks import (
     expect_raise,
     find_report,
     inherit_report,
+    list_failures,
     read_mark,
     take_line,
     take_sentence,
@@ -159,7 +160,7 @@ class Client:
         origin, user = find_origin(exception, options["handled"], extra)
         user = user if options.get("user") is None else options["user"]
         grouping = _grouping(options, self._deployment)
-        if options.get("is_replaceable") and not may_fold:
+        if options.get("is_replaceable") and not may_fold:  # It is a held line, not a held exception.
             grouping += (self._worker.choose_slot(),)
         key = self._worker.choose_key((lines, grouping, messages), user, may_fold)
         will_raise = bool(place) and expect_raise(exception)
@@ -179,9 +180,10 @@ class Client:
             _measure_disk_if_full(capture, messages)
             record_id = self._worker.put(key, capture)
         if record_id:
-            if line_id := take_line(exception):
-                self._worker.withdraw(line_id)
-            self.withdraw_sentence(exception)
+            for failure in list_failures(exception) if len(chain) > 1 else (exception,):
+                if line_id := take_line(failure):
+                    self._worker.withdraw(line_id)
+                self.withdraw_sentence(failure)
             mark = Mark((record_id, place))
             mark.release, mark.chain = self.release_held, snapshots
             mark.catches = earlier.catches if earlier else Catches(exception)

@@ -13,7 +13,7 @@ import traceback
 
 from aggregator.client.authors.formats import installers
 from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
-from aggregator.client.marks import inherit_report, replaces_line
+from aggregator.client.marks import inherit_report, pickle_with_report, replaces_line
 from aggregator.client.printed import is_drawn
 
 TYPE_CHECKING = False
@@ -225,15 +225,21 @@ class Frameworks:
         initialise = carrier.__init__
 
         @functools.wraps(initialise)
-        def release_and_initialise(instance: Any, exception: Any, *args: Any, **kwargs: Any) -> None:
+        def report_and_initialise(instance: Any, exception: Any, *args: Any, **kwargs: Any) -> None:
             with contextlib.suppress(Exception):
-                # A report's mark travels with the exception, so the parent does not count it again.
                 if not inherit_report(exception) and replaces_line(exception):
                     self._hooks.capture("logging", exception)  # The parent could not withdraw the line.
-                self._hooks.client.release_held()
             initialise(instance, exception, *args, **kwargs)
 
-        carrier.__init__ = release_and_initialise
+        def release_and_reduce(instance: Any, protocol: int) -> tuple[Any, ...]:
+            """Only `pickle` calls this. joblib's threads use the class too, and their lines must stay held."""
+            reduced = instance.__reduce__()
+            with contextlib.suppress(Exception):
+                self._hooks.client.release_held()
+                reduced = pickle_with_report(reduced, instance.exc)
+            return reduced
+
+        carrier.__init__, carrier.__reduce_ex__ = report_and_initialise, release_and_reduce
 
     def _hook_start_of_children(self, spawn: Any) -> None:
         """A child that does not start by a fork knows nothing of an `install()` in the main function."""

@@ -232,7 +232,8 @@ def _find_left_scope(exception: BaseException) -> Log | None:
 def find_log(exception: BaseException | None = None, in_handler: Log | None = None) -> Log | None:
     """The log of a scope that `exception` has left, of the request or job that runs now, or of one that it ended.
 
-    If `in_handler` is given, it is the result while a log handler runs.
+    A log handler may forward a line that was kept already. To recognise this, pass a placeholder as `in_handler`,
+    which is returned instead of the log if a log handler is on the stack.
     """
     try:
         running = _search(_walk_stack(), _of_task.get(), in_handler)

@@ -109,6 +109,17 @@ class Mark(list["Any"]):
         return tuple, (list(self),)
 
 
+def pickle_with_report(reduced: tuple[Any, ...], exception: BaseException) -> tuple[Any, ...]:
+    """Extend a result of `__reduce__` that rebuilds `exception`, so that the other process does not count it again.
+
+    Most exceptions take their marks along, but a class such as `JSONDecodeError` pickles only its arguments.
+    """
+    mark = tuple(read_mark(exception))
+    if not mark[0] or len(reduced) != 2 or type(exception).__setattr__ is not BaseException.__setattr__:
+        return reduced
+    return *reduced, {MARK: mark}, None, None, BaseException.__setstate__
+
+
 def find_report(exception: BaseException) -> str:
     """The id of the record that contains `exception` already, or "". Another process may have reported it.
 
@@ -193,8 +204,22 @@ def has_line(exception: BaseException) -> bool:
 
 def replaces_line(exception: BaseException) -> bool:
     """Whether a report of `exception` would withdraw a line that one of its handlers has logged."""
-    causes = list(_list_causes(exception))
-    return any(map(has_line, causes)) or any(_read(each, SENTENCE, "") for each in (exception, *causes))
+    for failure in list_failures(exception):
+        causes = list(_list_causes(failure))
+        if any(map(has_line, causes)) or any(_read(each, SENTENCE, "") for each in (failure, *causes)):
+            return True
+    return False
+
+
+def list_failures(exception: BaseException) -> list[BaseException]:
+    """Return `exception` and the members of its groups. The handlers of each of them may have logged a line."""
+    failures, seen = [exception], {id(exception)}
+    for failure in failures:  # The list grows meanwhile. Causes may form a cycle.
+        *_, last = failure, *_list_causes(failure)
+        members = [each for each in members_of(last) if id(each) not in seen]
+        seen.update(map(id, members))
+        failures += members
+    return failures
 
 
 def take_line(wrapper: BaseException) -> str:

@@ -103,8 +103,9 @@ class Worker:
         return key
 
     def choose_slot(self) -> int:
-        """Return the part of a held line's key that keeps it from joining an older record, whose hold would end early.
+        """Return a part for the key of a held line, so that it shares a record only with lines of the same moment.
 
+        A record is held from its first line on. A line that joined it 1.9 seconds later would be sent after only 0.1.
         While the node is away, the lines of one place must share a key, so that they do not fill the spool.
         """
         is_away = self._sender and self._sender.is_away()

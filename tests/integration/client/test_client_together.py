@@ -9,7 +9,7 @@ from tests.integration.client.reports import count, report
 
 # A busy machine must not outlast the time for which a line is held.
 PATIENT = """
-import asyncio, concurrent.futures, multiprocessing, time
+import asyncio, concurrent.futures, json, multiprocessing, time
 import aggregator.client.handover as handover, aggregator.client.queue as queue
 queue.HOLD_SECONDS = 600
 logging.basicConfig(handlers=[logging.NullHandler()])
@@ -56,6 +56,28 @@ def test_400_coroutines_that_log_and_raise_give_one_error(tmp_path):
 def test_coroutines_and_threads_count_once_whatever_their_handlers_log(tmp_path, handler):
     program = PATIENT + FETCH.format(handler) + COROUTINES + THREADS
     assert count(report(tmp_path, program)) == {HANDLERS[handler]: 500}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("caller", "type"),
+    [
+        ("pass", None),
+        ("log.exception('no pages')", "ExceptionGroup"),
+        ("raise Refused() from group", "Refused"),
+    ],
+)
+def test_report_of_a_task_group_replaces_the_lines_of_its_tasks(tmp_path, caller, type):
+    program = f"""
+async def main():
+    async def fetch_later(page): fetch(page)
+    async with asyncio.TaskGroup() as group:
+        for page in range(400): group.create_task(fetch_later(page))
+try: asyncio.run(main())
+except ExceptionGroup as group: {caller}
+"""
+    records = report(tmp_path, PATIENT + FETCH.format("log.error('no page'); raise") + program)
+    assert count(records) == ({type: 1} if type else {"no page": 400})
 
 
 @pytest.mark.long
@@ -118,6 +140,8 @@ WORKERS = {
     "log.error(f'no {error}'); raise Refused() from error": "Refused",
     "log.error('left out'); raise Refused()": "Refused",
     "log.error('left out'); raise": "KeyError",
+    # This class pickles only its arguments.
+    "log.error('left out'); raise json.JSONDecodeError('no value', '', 0)": "JSONDecodeError",
 }
 
 

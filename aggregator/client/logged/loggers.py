@@ -17,7 +17,7 @@ import threading
 import time
 
 from aggregator.client.authors.formats import find_format
-from aggregator.client.capture import LogLine
+from aggregator.client.capture import LINE_CHARS, LogLine
 from aggregator.client.hosts.forks import notice_fork
 from aggregator.client.ignored import is_complaint
 from aggregator.client.log_call import LogCall, find_exception
@@ -105,7 +105,8 @@ class Loggers:
             line = LogLine(record, find_format(record.msg, record.pathname, depth=4))
             if "structlog" in sys.modules and (call := find_structlog_call(depth=4)):
                 if record.levelno >= logging.INFO:
-                    self._keep_structlog_line(call, record.getMessage(), line.level, line.logger)
+                    rendered = line.text if len(line.text) < LINE_CHARS else record.getMessage()
+                    self._keep_structlog_line(call, rendered, line.level, line.logger)
             else:
                 self._log.append(line, find_exception(record.exc_info, line.text))
             if record.levelno < logging.ERROR or self._is_noise(record, line.text):

@@ -131,6 +131,18 @@ def test_message_that_the_program_masks_or_drops_is_not_kept(tmp_path):
     assert read_messages(record) == ["a line was checked", "2 parcels", "*** has left"]
 
 
+@pytest.mark.long
+def test_error_of_structlog_is_reported_although_its_arguments_do_not_match(tmp_path):
+    (record,) = run_program(tmp_path, """
+        logging.raiseExceptions = False
+        steps = [stdlib.render_to_log_args_and_kwargs]
+        structlog.configure(steps, stdlib.BoundLogger, logger_factory=stdlib.LoggerFactory())
+        try: weigh()
+        except KeyError as error: structlog.get_logger().exception("no weight:", error)
+    """)  # fmt: skip
+    assert (record["type"], read_messages(record)) == ("KeyError", ["no weight:"])
+
+
 MILL = """
 import loguru, structlog, logging
 def grind(name):

@@ -236,7 +236,8 @@ def find_log(exception: BaseException | None = None, in_handler: Log | None = No
     which is returned instead of the log if a log handler is on the stack.
     """
     try:
-        running = _search(_walk_stack(), _of_task.get(), in_handler)
+        # Each frame costs time for every log line, so the search skips `Logs.append` and the hook that calls it.
+        running = _search(_walk_stack(skip=2 if in_handler else 0), _of_task.get(), in_handler)
         if exception is None or (running and running is in_handler):
             return running or _find_log_of_thread()
         return (
@@ -299,9 +300,9 @@ def _learn_role(frame: FrameType) -> tuple[str, CodeType]:
     return known
 
 
-def _walk_stack() -> Iterator[FrameType]:
+def _walk_stack(skip: int = 0) -> Iterator[FrameType]:
     """Yield the callers of the function that has passed this generator to `_search`."""
-    frame: FrameType | None = sys._getframe(3)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    frame: FrameType | None = sys._getframe(3 + skip)  # pyright: ignore[reportPrivateUsage] - `inspect` loads slowly
     while frame is not None:
         yield frame
         frame = frame.f_back

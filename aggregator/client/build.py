@@ -5,6 +5,8 @@ redacted before it is put into the map.
 
 No surrounding lines are sent from a file whose `st_ctime` is later than `install()`, so `chmod` and `chown` count as
 changes. A later `install()` resets that time only if it names another release, as in a reload of gunicorn.
+A rollback that points a symbolic link to older files goes unnoticed. As in Python's own tracebacks, each frame's own
+line is read even from a changed file.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """`python -m tests.benchmarks.private_node` compares jobs under `exec` with and without a private node.
 
-The jobs end at different moments of the node's start. Both kinds take turns, so other programs slow them down alike.
+All jobs announce a release. The jobs without errors last between 0 and 2 seconds, so they end at different moments of
+the node's start. Both kinds take turns, so other programs slow them down alike.
 """
 
 import re

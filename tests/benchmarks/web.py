@@ -5,6 +5,9 @@ and web process together, and depends less on other programs. `first` includes b
 with and without page views take turns.
 `--against COMMIT` compares only the list, with a node and a page of that commit. With `--browse`, it compares a visit
 in Chromium instead: eight views of the list, a second apart, after which the tab stays open for two minutes.
+
+The tile "Latest releases" is slow, because every error of this load is new in the latest release, and each new error
+is judged. The tile does not block the rest of the page.
 """
 
 import argparse

@@ -7,7 +7,8 @@ The file is `UID-HASH.run`. It contains the boot id, service, environment and re
 that finds the file unlocked sets its modification time, which is the start of the run.
 
 A memory mapping keeps the lock, because daemons close all descriptors (see `mapping`). On an overlay file system, as in
-a container, the mapping refers to the file in the layer below and keeps no lock. There, a descriptor stays open.
+a container, the mapping refers to the file in the layer below and keeps no lock. There, a descriptor stays open,
+so a daemon in a container without a volume must call `install()` after it has closed all descriptors.
 """
 
 import contextlib

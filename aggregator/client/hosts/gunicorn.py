@@ -8,7 +8,8 @@ The master's log lines cannot serve as these errors, because their wording and l
 death has up to three of them. So this module observes gunicorn's server hooks, which still call the user's functions.
 
 A timeout is no error if a client that sends no request has caused it. If both the limit of `expect_progress` and
-gunicorn's timeout pass, the hang counts twice.
+gunicorn's timeout pass, the hang counts twice. The stack trace shows the moment of the timeout, so a slow loop can get
+one error for each function that it calls.
 """
 
 from __future__ import annotations

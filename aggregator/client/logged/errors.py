@@ -9,6 +9,7 @@ The rule is that the exception is the error whenever it is reported, and that a 
 
 1. A call that shows an exception reports it, and marks it so that later calls do not count it again (`marks`).
 2. A sentence before or after such a call in the same `except` block belongs to that exception (`look_ahead`).
+   Only the first call is reported, so a search does not find the error by the ids in later calls.
 3. A line whose handler goes on to raise is held for two seconds. If the exception or its wrapper is reported in that
    time, the line is withdrawn. Otherwise the line is the error (`reraise`, `queue`).
 4. Any other line is an error of its own, which is named after its format string and its function (`log_call`).
@@ -277,6 +278,7 @@ class LoggedErrors:
             )
 
     def _report_traceback(self, lines: list[str]) -> None:
+        """Report the traceback of a Dask task. If its exception also ends Dask's client, that is a second error."""
         result = read_locals(find_caller()).get("result")  # of Dask's worker
         with contextlib.suppress(LookupError, TypeError):
             if result and find_report(result["actual_exception"]):  # the task has logged it

@@ -114,7 +114,8 @@ KINDS = {
     "job in a scope": ("@aggregator.scope(job=7)\ndef work(self):", "work(1)"),
     "view": ("def work(request):", "work({})"),
     "application": ("def work(environ, start_response):", "work({}, None)"),
-    "task of a pool": ("def work(self):", "pool.submit(work, 1).exception()"),
+    # The second task proves that the thread has dropped the first one, so the caller always frees its exception.
+    "task of a pool": ("def work(self):", "(pool.submit(work, 1), pool.submit(int).result())"),
 }
 BODY = """
 batch, size, before = Buffer("batch"), 512, {before}

@@ -85,6 +85,22 @@ def test_variables_survive_a_log_call_of_a_tracer_of_eval_or_of_a_module(tmp_pat
 
 
 @pytest.mark.long
+def test_stack_trace_from_a_log_handler_has_no_frame_of_the_library(tmp_path):
+    (record,) = report(tmp_path, """
+        class Scale(logging.Handler):
+            def emit(self, record):
+                try: weigh()
+                except KeyError as error:
+                    logging.getLogger("scale").error(f"no {error}")
+                    raise
+        log.addHandler(Scale())
+        log.warning("the belt is slow")
+    """)  # fmt: skip
+    modules = {each["module"] for each in record["exceptions"][0]["frames"]}
+    assert modules == {"__main__", "logging"}
+
+
+@pytest.mark.long
 def test_function_that_names_vars_keeps_its_request_log_and_the_name_of_its_error(tmp_path):
     (record,) = report(tmp_path, """
         class Audit(logging.Logger):

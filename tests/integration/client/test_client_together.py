@@ -30,7 +30,9 @@ async def main():
         await asyncio.sleep(0)
         fetch(page)
     failures = await asyncio.gather(*map(fetch_later, range(400)), return_exceptions=True)
-    await asyncio.sleep(0.05)  # The sender thread may send the lines meanwhile.
+    # Once this report has arrived, the sender thread has had its chance to send the lines before it.
+    aggregator.report("the sender has run", "Probe")
+    while not aggregator.statistics()["acknowledged"]: await asyncio.sleep(0.01)
     for failure in failures: log.error("a page is missing", exc_info=failure)
 asyncio.run(main())
 """
@@ -48,14 +50,15 @@ HANDLERS = {
 
 
 def test_400_coroutines_that_log_and_raise_give_one_error(tmp_path):
-    assert count(report(tmp_path, PATIENT + FETCH.format(NUMBERED) + COROUTINES)) == {"KeyError": 400}
+    records = report(tmp_path, PATIENT + FETCH.format(NUMBERED) + COROUTINES)
+    assert count(records) == {"KeyError": 400, "Probe": 1}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("handler", HANDLERS)
 def test_coroutines_and_threads_count_once_whatever_their_handlers_log(tmp_path, handler):
     program = PATIENT + FETCH.format(handler) + COROUTINES + THREADS
-    assert count(report(tmp_path, program)) == {HANDLERS[handler]: 500}
+    assert count(report(tmp_path, program)) == {HANDLERS[handler]: 500, "Probe": 1}
 
 
 @pytest.mark.long

@@ -55,9 +55,8 @@ NAMES_KNOWN = 64  # So many names of exception types are cached, and as many nam
 SNIPPET_LINES = 3  # before the failing line, and after it
 SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep
-_LOG_HOOKS = (
-    "aggregator.client.logged.loggers"  # One of its functions claims to be in the file of `logging`.
-)
+# `is_own` misses one function of this module, because that function has the file name of `logging`.
+_LOG_HOOKS = "aggregator.client.logged.loggers"
 VARIABLE_CHARS = 200
 USER_CHARS = 16  # hex digits of a hash
 

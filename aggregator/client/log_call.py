@@ -70,7 +70,7 @@ class LogCall:
         ).splitlines()
 
     def find_exceptions(self) -> tuple[BaseException | None, BaseException | None]:
-        """The exception that is the error. Without one, the handled exception of which the text tells."""
+        """Return the exception that is the error, or else, as the second item, the handled one that the text names."""
         exception = find_exception(self.exc_info, self.text)
         if exception is not None:
             return exception, None

@@ -46,7 +46,7 @@ WHOLE = "whole"  # one call is one request or job; the innermost counts
 PART = "part"  # an application or middleware; without a known server, the outermost counts
 POOL = "pool"  # it runs work that another thread has submitted
 STRAY = "stray"  # the garbage collector calls it within any request, about an object of any other
-FORWARDER = "forwarder"  # it passes on a line that was kept already, perhaps to another logging library
+FORWARDER = "forwarder"  # The function runs a log handler, which may log a line that was kept already.
 # name of the function: its role, and how the name of its module begins
 ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "handle_request": (WHOLE, "gunicorn.workers."),
@@ -73,9 +73,9 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "_on_stray_record": (STRAY, "aggregator.client.logged.loggers"),
     "_on_unraisable": (STRAY, "aggregator.client.hooks"),
     "callHandlers": (FORWARDER, "logging"),
-    "_monitor": (FORWARDER, "logging.handlers"),  # the thread of a `QueueListener`
+    "_monitor": (FORWARDER, "logging.handlers"),  # It is the thread of a `QueueListener`.
     "emit": (FORWARDER, "loguru._handler"),
-    "_queued_writer": (FORWARDER, "loguru._handler"),  # the thread of a sink with `enqueue=True`
+    "_queued_writer": (FORWARDER, "loguru._handler"),  # It serves a sink with `enqueue=True`.
     "msg": (FORWARDER, "structlog._output"),  # Its output may be redirected to a logger.
 }
 # Their lines are about a request even if the server writes them afterwards.
@@ -102,7 +102,7 @@ class Log:
 
 
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
-_FORWARDED = Log()  # It stands for the log of a line that is not kept.
+_FORWARDED = Log()  # `find_log` returns this placeholder for a forwarded line.
 _roles: dict[int, tuple[str, CodeType]] = {}
 # Another thread cannot read `_of_task`, so the report of a hang finds a scope by the frame that has opened it.
 _open_scopes: WeakValueDictionary[int, Scope] = WeakValueDictionary()

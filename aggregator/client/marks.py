@@ -52,10 +52,8 @@ class Catches:
         # By code and offset of a call in a handler: its count, and the identity of its last catch.
         self._seen: dict[tuple[CodeType, int], tuple[int, object]] = {}
         if (traceback := exception.__traceback__) and exception is sys.exception():
-            self._seen[traceback.tb_frame.f_code, traceback.tb_frame.f_lasti] = (
-                1,
-                _identify_catch(traceback),
-            )
+            place = traceback.tb_frame.f_code, traceback.tb_frame.f_lasti
+            self._seen[place] = 1, _identify_catch(traceback)
 
     def is_further_failure(self, exception: BaseException) -> bool:
         """Whether the handler that reports it now has caught it more often than any handler before.
@@ -95,7 +93,7 @@ def _identify_catch(traceback: TracebackType) -> object:
 class Mark(list["Any"]):
     """The id and place of a report. It is a list, because orjson refuses the subclasses of `tuple`.
 
-    A pool pickles the exception for the parent, and may then end this process. The parent takes the exception for
+    A pool pickles the exception for the parent, and may then end this process. The parent treats the exception as
     reported, so `release` must hand the report over first.
     """
 

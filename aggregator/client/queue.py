@@ -50,7 +50,7 @@ FEW = 32  # A place with fewer waiting records has not filled the queue, so its 
 SINGLES, SINGLES_SECONDS = 1_000, 900.0
 PAUSE_SECONDS = 60.0
 HOLD_SECONDS = 2.0
-HELD = 32  # From this many waiting records on, only those that may be replaced are held.
+HELD = 32  # Once this many records wait, only replaceable records are held.
 FOLD_SECONDS = 1.0
 FOLDED = 256  # From this load on, folded records do not wait, so that they never cause different errors to be added up.
 PLACES = 512  # that are remembered while the node is away; then all are forgotten
@@ -268,7 +268,7 @@ class RecordQueue:
         with self._lock:
             if not away:
                 self._written.clear()
-            # Hundreds of lines may be held, and the sender passes them for each new record.
+            # This shortcut matters because the sender skips up to hundreds of held lines for each new record.
             expired = math.inf if is_flush or self._count_distinct() >= BY_PLACE else now - HOLD_SECONDS
             for key, record in self._records.items():
                 if record.is_replaceable and record.held_since > expired:

@@ -74,7 +74,7 @@ class LoggedMessage(threading.local):
     """The error that this thread is logging now."""
 
     text = ""
-    is_busy = False  # the error is being taken
+    is_busy = False  # The library is reporting the error.
     printed: BaseException | None = None  # Its traceback is being written to standard error.
 
 
@@ -111,7 +111,7 @@ class LoggedErrors:
 
     @contextlib.contextmanager
     def log(self, call: LogCall, is_new: bool, hook: str) -> Generator[None]:
-        """Like `begin`, for a block that writes the line."""
+        """Report the error of `call` as `begin` does. The block writes the line."""
         finish = self.begin(call, is_new, hook)
         try:
             yield
@@ -119,9 +119,9 @@ class LoggedErrors:
             finish()
 
     def begin(self, call: LogCall, is_new: bool = True, hook: str = "logging") -> Callable[[], None]:
-        """Report the error of `call`. Call the result once the line is written.
+        """Report the error of `call`. Call the returned function once the line is written.
 
-        Until then, another library may pass the line on, which does not count again.
+        Until then, a line that another library forwards does not count as a further error.
         """
         outer, text = self._logged.text, call.text
         is_new = is_new and self._hooks.is_set(hook) and (not outer or outer not in text)
@@ -279,7 +279,7 @@ class LoggedErrors:
 
     def _report_traceback(self, lines: list[str]) -> None:
         """Report the traceback of a Dask task. If its exception also ends Dask's client, that is a second error."""
-        result = read_locals(find_caller()).get("result")  # of Dask's worker
+        result = read_locals(find_caller()).get("result")  # The caller is Dask's worker.
         with contextlib.suppress(LookupError, TypeError):
             if result and find_report(result["actual_exception"]):  # the task has logged it
                 return

@@ -1,8 +1,10 @@
 """The hooks in `logging`, loguru and structlog. Each hook keeps the line, and reports it if it is an error.
 
 loguru and structlog show DEBUG by default, and their rendered lines contain fields that must not reach an issue. So we
-keep only their messages, from the level INFO on. If one library forwards a line to another, only the first one keeps it
-(`logs.FORWARDER`), except that the line of structlog is read where it arrives (`structlog_calls`).
+keep only their messages, from the level INFO on. If one library forwards a line to another, only the first library's
+hook keeps the line (`logs.FORWARDER`). A line of structlog is read in the logger that receives it (`structlog_calls`).
+
+The three wrappers repeat their `try` statement, because a shared function would add a frame to the program's stack.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
 # uvicorn logs these right after the exception that has caused them.
 UVICORN_SUMMARIES = ("Application startup failed. Exiting.", "Application shutdown failed. Exiting.")
 SUMMARY_SECONDS = 10.0
-# The methods of structlog's own loggers, with the levels of their lines
+# Each method of structlog's own loggers writes lines of this level.
 _STRUCTLOG_LEVELS = {
     **dict.fromkeys(("info", "msg", "log"), "INFO"),
     **dict.fromkeys(("warning", "warn"), "WARNING"),

@@ -31,7 +31,7 @@ async def main():
         fetch(page)
     failures = await asyncio.gather(*map(fetch_later, range(400)), return_exceptions=True)
     # Once this report has arrived, the sender thread has had its chance to send the lines before it.
-    aggregator.report("the sender has run", "Probe")
+    aggregator.report("the sender has run", type="Probe")
     while not aggregator.statistics()["acknowledged"]: await asyncio.sleep(0.01)
     for failure in failures: log.error("a page is missing", exc_info=failure)
 asyncio.run(main())

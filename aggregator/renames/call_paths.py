@@ -54,7 +54,7 @@ def read_call_path(
         return None
     if places[-1].function.endswith("?") or minified.find_bundles(frames):
         return None
-    sources = tuple([hash(each.source.strip()) for each in _select_frames(frames, places)])
+    sources = tuple([hash(each.source.strip()) for each in _select_frames(record, frames, places)])
     if is_logged:
         template, _place, *status = record.fingerprint
         failure = (template, *status)
@@ -81,11 +81,13 @@ def _list_lines(described: Description) -> list[tuple[str, str]]:
     ]
 
 
-def _select_frames(frames: Sequence[Frame], places: Sequence[Place]) -> Sequence[Frame]:
+def _select_frames(
+    record: ErrorRecord, frames: Sequence[Frame], places: Sequence[Place]
+) -> Sequence[Frame]:
     """The innermost frame of each place."""
     if len(frames) == len(places):
         return frames
-    by_place = {place_of(each): each for each in frames}
+    by_place = {place_of(each, record): each for each in frames}
     return [by_place[each] for each in places]
 
 

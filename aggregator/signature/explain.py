@@ -91,7 +91,7 @@ def _explain_frames(record: ErrorRecord) -> list[Step]:
     steps = [Step("location", f"from {type_of(exception)}")]
     start = len(exception.frames) - len(without_top_level(exception.frames))
     for number, frame in enumerate(exception.frames):
-        place = place_of(frame)
+        place = place_of(frame, record)
         name = f"{place.module}.{place.function or frame.function}"
         why = "only starts the program" if number < start else _explain_place(place, path)
         steps.append(Step("frame", f"{name}: {why}"))

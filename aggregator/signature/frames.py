@@ -6,6 +6,9 @@ name. So a checkout, a virtual environment, a user or an operating system never 
 Frames have ranks: the program's own are highest, then those of libraries, frameworks and the interpreter. Only the
 highest rank that occurs counts. So a new library or middleware changes nothing.
 
+The file of compiled or generated Python code does not say whose code it is. Such a frame belongs to a library, unless
+the record marks it with `in_app`.
+
 In an asynchronous loop in Node.js, the first iteration can have another stack trace than later iterations. Only the
 usual forms of such loops are recognised.
 """
@@ -16,9 +19,12 @@ from functools import lru_cache
 
 import msgspec
 
-from aggregator.records.record import Frame
+from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.generated import (
+    STRING_FILE,
     find_bundle_hash,
+    is_cython,
+    is_generated_file,
     is_jvm_library,
     raises_for_runtime,
     without_numbers,
@@ -72,7 +78,6 @@ _INTERPRETER = re.compile(  # for text in small letters, because ignoring case t
 )
 _ON_WINDOWS = re.compile(r"python[^/]{0,64}/(?:[^/]{1,64}/){0,2}lib/")
 _INTERPRETER_STARTS = ("<frozen ", "<__array_function__", "node:", "/rustc/")
-_GENERATED = re.compile(r"^<(?:attrs generated|decorator-gen|lambdifygenerated|template)")
 _STUB = re.compile(
     r"(?:^|/)(?:bin|sbin|scripts)/[^/.]+(?:\.exe/__main__\.py|-script\.py)?$", re.IGNORECASE
 )
@@ -142,12 +147,23 @@ class Place(msgspec.Struct, frozen=True, order=True, gc=False):
 NOWHERE = Place(INTERPRETER, "", "")
 
 
-def place_of(frame: Frame) -> Place:
-    """`frame` without everything that differs between machines."""
-    module, file, function = frame.module, frame.file, frame.function
+def place_of(frame: Frame, record: ErrorRecord | None = None) -> Place:
+    """`frame` without everything that differs between machines.
+
+    Pass the frame's `record` if the rank matters. Without it, the code of `python -c` counts as generated code.
+    """
+    module, file, function, in_app = frame.module, frame.file, frame.function, frame.in_app
+    if file == STRING_FILE and in_app is None and record and _begins_in_string(record):
+        in_app = True
     if len(module) + len(file) + len(function) > _READ:  # the cache must stay small
         module, file, function = module[:_READ], file[-_READ:], function[:_READ]
-    return _make_place(module, file, function, frame.in_app)
+    return _make_place(module, file, function, in_app)
+
+
+def _begins_in_string(record: ErrorRecord) -> bool:
+    """The outermost exception decides, because the trace of a cause begins wherever generated code has caught it."""
+    frames = next((each.frames for each in record.exceptions if each.frames), ())
+    return bool(frames) and frames[0].file == STRING_FILE
 
 
 @lru_cache(maxsize=4_096)  # the same few frames come again and again
@@ -186,8 +202,10 @@ def _rank_by_file(file: str, module: str, function: str) -> int:
         return FRAMEWORK if package.lower() in FRAMEWORKS else LIBRARY
     if _is_interpreter(file.lower()) or module.startswith("aggregator.client") or module == "aggregator":
         return INTERPRETER
-    if _GENERATED.match(file):
+    if is_generated_file(file):
         return LIBRARY
+    if is_cython(file, function):
+        return FRAMEWORK if function.partition(".")[0] in FRAMEWORKS else LIBRARY
     return INTERPRETER if function == "<module>" and _STUB.search(file) else APP
 
 

@@ -14,8 +14,6 @@ from aggregator.records.record import ExceptionInfo, Frame, Link, bare_name
 from aggregator.signature.frames import APP, place_of
 
 _RAISE = re.compile(r"raise[ (]++([\w.]{1,300}+)")
-# Cython's files have relative paths, so they look like the program's own.
-_CYTHON = (".pyx", ".pxi", ".pxd")
 _BAD_INPUT = ("DecodeError", "ParseError", "ParserError", "ScannerError", "ValidationError")
 
 
@@ -66,5 +64,4 @@ def _has_own_callee(caught: ExceptionInfo) -> bool:
 
 def _is_written(frame: Frame) -> bool:
     """Code that a library has generated, such as the `__init__` of a dataclass, has a file name like `<string>`."""
-    is_generated = frame.file.startswith("<") and not frame.file.startswith("<ipython")
-    return not is_generated and not frame.file.endswith(_CYTHON)
+    return not frame.file.startswith("<") or frame.file.startswith("<ipython")

@@ -262,7 +262,7 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
     lines += [("context", types[index]) for index in chain.contexts]
     lines += [("frame", text) for text in _write_places(record, root, path)] if path else []
     if path and path[-1].function.endswith("?"):
-        lines += _describe_column(record.exceptions[root], path[-1])
+        lines += _describe_column(record, root, path[-1])
     members: list[Description] = []
     for member in chain.members:
         members.append((yield from _describe_chain(record, member)))
@@ -285,7 +285,7 @@ def _write_places(record: ErrorRecord, index: int, path: list[Place]) -> list[st
     """The places of `exceptions[index]` as they are hashed: without the names that change with each browser build."""
     frames = record.exceptions[index].frames
     bundles = minified.find_bundles(frames)
-    in_bundle = {place_of(frame) for frame in frames if frame.file in bundles}
+    in_bundle = {place_of(frame, record) for frame in frames if frame.file in bundles}
     functions = [
         minified.without_short_names(place.function) if place in in_bundle else place.function
         for place in path
@@ -316,9 +316,10 @@ def _describe_subject(exception: ExceptionInfo, message: str) -> Lines:
     return [("line", str(frame.line))] if frame else []
 
 
-def _describe_column(exception: ExceptionInfo, place: Place) -> Lines:
+def _describe_column(record: ErrorRecord, index: int, place: Place) -> Lines:
     """Tells apart the functions of a file whose names were minified. Unlike a line, a column survives most edits."""
-    frame = next(each for each in reversed(exception.frames) if place_of(each) == place)
+    frames = record.exceptions[index].frames
+    frame = next(each for each in reversed(frames) if place_of(each, record) == place)
     return [("column", str(frame.column))] if minified.has_lost_name(frame) else []
 
 
@@ -356,14 +357,14 @@ def raised_at(record: ErrorRecord, start: int = 0) -> tuple[int, Frame | None]:
     if index < 0:
         return 0, None
     for frame in reversed(record.exceptions[index].frames):
-        if place_of(frame) == path[-1]:
+        if place_of(frame, record) == path[-1]:
             return index, frame
     return index, None
 
 
 def _path_of(record: ErrorRecord, index: int) -> list[Place]:
     exception = record.exceptions[index]
-    places = [place_of(frame) for frame in without_top_level(exception.frames)]
+    places = [place_of(frame, record) for frame in without_top_level(exception.frames)]
     if _is_overflow(record, index):
         return choose_cycle(places)
     return choose_path(places, is_recursion=exception.type in ("RecursionError", "SystemStackError"))
@@ -417,7 +418,7 @@ def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
     frame = _last_frame(record, index)
     is_bundle = bool(frame.file) and frame.file in minified.find_bundles(record.exceptions[index].frames)
     message = minified.stable_message(message, frame, is_bundle)
-    if not frame.source or place_of(frame).rank != APP or not has_format(frame.source):
+    if not frame.source or place_of(frame, record).rank != APP or not has_format(frame.source):
         return message
     # Programs redact before they send, and SDKs do not. Both must get one name.
     redacted = _redact(message[:READ])

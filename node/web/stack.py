@@ -35,16 +35,16 @@ def stack_of(record: ErrorRecord, is_whole: bool) -> list[Raised]:
     is_whole = is_whole or sum(len(each.frames) for each in record.exceptions) <= FRAMES
     for index, exception in enumerate(record.exceptions):
         most = len(exception.frames) if is_whole else max(FRAMES // len(record.exceptions), 2)
-        frames = _find_runs(exception.frames[::-1], most)
+        frames = _find_runs(record, exception.frames[::-1], most)
         stack.append(
             Raised(LINKS.get(exception.link, ""), exception.type, record.message_of(index), frames)
         )
     return stack or [Raised("", record.type_name, record.message, [])]
 
 
-def _find_runs(frames: list[Frame], most: int) -> list[tuple[Kind, list[Frame]]]:
+def _find_runs(record: ErrorRecord, frames: list[Frame], most: int) -> list[tuple[Kind, list[Frame]]]:
     """Shows `most` frames: the failing one, then the program's own, then those of libraries."""
-    kinds: list[Kind] = ["own" if place_of(each).rank == APP else "library" for each in frames]
+    kinds: list[Kind] = ["own" if place_of(each, record).rank == APP else "library" for each in frames]
     positions = range(len(frames))
     for at in sorted(positions, key=lambda at: at > 0 and kinds[at] != "own")[most:]:
         kinds[at] = "omitted"

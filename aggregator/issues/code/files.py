@@ -56,7 +56,8 @@ def find_own_frames(record: ErrorRecord) -> list[Frame]:
     index, raised = raised_at(record)
     if raised is None:
         return []
-    own = [each for each in reversed(record.exceptions[index].frames) if place_of(each).rank == APP]
+    frames = record.exceptions[index].frames
+    own = [each for each in reversed(frames) if place_of(each, record).rank == APP]
     lines = {(each.file, each.line): each for each in own or [raised]}  # A recursion repeats its lines.
     return list(lines.values())[:_FRAMES]
 
@@ -76,7 +77,7 @@ def find_installed_frames(record: ErrorRecord, paths: Collection[str]) -> list[F
         own = (
             each
             for each in lines.values()
-            if place_of(each).rank == APP or find_installed(each.file, paths)
+            if place_of(each, record).rank == APP or find_installed(each.file, paths)
         )
         if frames := list(islice(own, _FRAMES)):
             return frames if any(read_package_path(each.file) for each in frames) else []

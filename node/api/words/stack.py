@@ -15,12 +15,13 @@ _CAUSES = 2  # Source lines are shown for the exception, and for this many of it
 
 def fold_library_frames(record: ErrorRecord) -> ErrorRecord:
     """The record whose `trace` only counts the frames of libraries."""
-    return replace(record, exceptions=[_fold(each) for each in record.exceptions])
+    return replace(record, exceptions=[_fold(record, each) for each in record.exceptions])
 
 
-def _fold(exception: ExceptionInfo) -> ExceptionInfo:
+def _fold(record: ErrorRecord, exception: ExceptionInfo) -> ExceptionInfo:
     frames = [
-        each if place_of(each).rank == APP else FoldedFrame(**asdict(each)) for each in exception.frames
+        each if place_of(each, record).rank == APP else FoldedFrame(**asdict(each))
+        for each in exception.frames
     ]
     if all(isinstance(each, FoldedFrame) for each in frames):
         frames[-_INNERMOST:] = exception.frames[-_INNERMOST:]

@@ -16,6 +16,12 @@ _HEAD = re.compile(
     r"(?P<minified>[\w$]{1,3} \[(?=\w{0,99}(?:Error|Exception)\]))?"  # `r [Error]`: a class, and its `name`
     r"(?P<type>[A-Za-z_$][\w.$]{0,255})(?(minified)\])(?: \[\w{1,99}\])?(?::(?: (?P<message>.*)|$)|$)"
 )
+# Node prints an error without frames in brackets: `[AggregateError: All promises were rejected] {`.
+_BRACKETED = re.compile(r"(?<!\S)\[(?=[\w$]{0,99}(?:Error|Exception)(?: \[\w{1,99}\])?[:\]])")
+_CLOSING_BRACKET = re.compile(r"\](?: \{|,)?$")
+_BRACKETED_CAUSE = re.compile(rf"^ {{1,16}}\[cause\]: {_BRACKETED.pattern}")
+_MEMBERS = re.compile(r"^ {2,16}\[errors\]: \[$")
+_CODE = re.compile(r"^ {2,16}code: '(\w{1,99})',?$")
 _NESTED = re.compile(r"(?<=...)\$|\$(?=...)")  # a class within a class of Java; `$t` is a minified name
 _MORE = re.compile(r"^\s{1,16}\.\.\. (?P<count>\d{1,9}) (?:more|common frames omitted)$")
 _BETWEEN = re.compile(
@@ -32,21 +38,35 @@ _BROWSER_STEP = re.compile(r"^ {2,40}(?:-|\d{1,9} \u00d7) ")
 
 def read_at(lines: list[str], head: int, start: int) -> Read:
     """The error whose message begins at `lines[head]`, and whose first frame is `lines[start]`."""
+    raised, end = _read_error(lines, head, start)
+    reverse_frames(raised)
+    return raised, end
+
+
+def _read_error(lines: list[str], head: int, start: int) -> tuple[Raised, int]:
     first = raised = _read_head(lines[head:start])
     outer: list[Frame] = []  # the frames of the exception that `raised` is the cause of
-    is_open = False  # JavaScript prints the properties of an error in braces
+    # JavaScript prints the properties of an error in braces.
+    is_open = start > head and has_no_frames(lines[start - 1])
+    causes: dict[int, Raised] = {}  # by the indentation of their properties
     index = start
     while index < len(lines):
         line = lines[index]
         index += 1
         found = _HEAD.match(line)
-        if found and (found["before"] or "").endswith(": "):
-            end = index
-            while end < len(lines) and not _ends_message(lines[end]) and end - index < BEFORE:
-                end += 1
-            cause = _read_head(lines[index - 1 : end])
+        if (found and (found["before"] or "").endswith(": ")) or _BRACKETED_CAUSE.match(line):
+            end = _find_message_end(lines, index - 1)
+            cause = causes[_count_indent(line) + 2] = _read_head(lines[index - 1 : end])
             raised.children.append(("cause", cause))
             outer, raised, index = raised.frames, cause, end
+        elif _MEMBERS.match(line):
+            members, index = _read_members(lines, index)
+            for member in members:
+                causes.get(_count_indent(line), first).children.append(("member", member))
+        elif is_open and (code := _CODE.match(line)):
+            # If all addresses of a host refuse, the message is empty, and `console.error` omits the members.
+            if (owner := causes.get(_count_indent(line), first)).type == "AggregateError":
+                owner.message = owner.message or code[1]
         elif more := _MORE.match(line):
             shared = min(int(more["count"]), limits.FRAMES - len(raised.frames))
             raised.frames += outer[len(outer) - shared :] if 0 < shared <= len(outer) else []
@@ -69,12 +89,55 @@ def read_at(lines: list[str], head: int, start: int) -> Read:
         first.message = (
             first.message.partition('with the reason "')[2].removesuffix('".') or first.message
         )
-    reverse_frames(first)
     return first, index
 
 
-def _ends_message(line: str) -> bool:
-    return bool(AT.match(line) or _MORE.match(line))
+def _read_members(lines: list[str], start: int) -> tuple[list[Raised], int]:
+    """The errors of an `AggregateError` below the line `[errors]: [`, and the index after them."""
+    margin = " " * (_count_indent(lines[start - 1]) + 2)
+    blocks: list[list[str]] = []
+    end = start
+    while end < len(lines) and (lines[end].startswith(margin) or not lines[end]):
+        line = lines[end].removeprefix(margin)
+        # A comma ends each member but the last. A member's further lines are indented, except those of its message.
+        if not blocks or (lines[end - 1].endswith(",") and _begins_error(line)):
+            blocks.append([line])
+        else:
+            blocks[-1].append(lines[end].removesuffix(","))
+        end += 1
+    errors = [block for block in blocks[: limits.EXCEPTIONS] if _begins_error(block[0])]
+    members = [_read_error(block, 0, _find_message_end(block, 0))[0] for block in errors]
+    for member in members:
+        # Otherwise Node's `createConnectionError` would replace the program's function in the title.
+        if all(frame.file.startswith("node:") for frame in member.frames):
+            member.frames = []
+    return members, end
+
+
+def _begins_error(line: str) -> bool:
+    """Whether a member is an error. A promise may also be rejected with a text or an object."""
+    return bool(_BRACKETED.match(line) or ((found := _HEAD.match(line)) and _is_type(found["type"])))
+
+
+def has_no_frames(line: str) -> bool:
+    """Whether `line` has the whole head of an error without frames, so that its properties follow."""
+    return line.endswith("] {") and bool(_BRACKETED.search(line))
+
+
+def _count_indent(line: str) -> int:
+    return len(line) - len(line.lstrip(" "))
+
+
+def _find_message_end(lines: list[str], head: int) -> int:
+    """The index after the message that begins in `lines[head]`."""
+    is_bracketed = _BRACKETED_CAUSE.match(lines[head]) or _BRACKETED.match(lines[head])
+    last = min(len(lines), head + 1 + BEFORE)
+    for end in range(head + 1, last):
+        if AT.match(lines[end]) or _MORE.match(lines[end]):
+            return end
+        if is_bracketed and _CLOSING_BRACKET.search(lines[end - 1]):
+            return end
+    return last
 
 
 def find_head(lines: list[str], first: int, frame: int) -> int:
@@ -141,6 +204,13 @@ def _is_type(name: str) -> bool:
     )
 
 
+def _find_opening_bracket(line: str) -> re.Match[str] | None:
+    """A log message may precede the bracket, as in `Upload failed: [AggregateError: All promises were rejected] {`."""
+    if has_no_frames(line):
+        return _BRACKETED.search(line)
+    return _BRACKETED_CAUSE.match(line) or _BRACKETED.match(line)
+
+
 def _read_head(lines: list[str]) -> Raised:
     if (
         "Call log:" in lines
@@ -148,6 +218,8 @@ def _read_head(lines: list[str]) -> Raised:
         and not _is_type(lines[0].partition(":")[0])
     ):
         return Raised("Error", "", "\n".join(lines).strip())
+    if lines and _CLOSING_BRACKET.search(lines[-1]) and (opening := _find_opening_bracket(lines[0])):
+        lines = _CLOSING_BRACKET.sub("", "\n".join(lines)[opening.end() :]).split("\n")
     found = _HEAD.match(lines[0]) if lines else None
     if lines and not (found and _is_type(found["type"])) and (within := _WITHIN.search(lines[0])):
         found = _HEAD.match(lines[0][within.start() :])

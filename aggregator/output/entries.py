@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from aggregator.output import dask
+from aggregator.output import dask, rust
 from aggregator.output.kernel_faults import is_same_fault
 from aggregator.output.line_ends import trim_end
 from aggregator.output.log_line import LogLine, may_be_error, read_log_line
@@ -124,7 +124,12 @@ class Gatherer:
         for index, logged in errors.items():
             if index in self._taken:
                 continue
-            own = [index, *self._find_following(index, logged)]
+            cause, end = rust.read_cause(self._texts, index + 1)
+            if cause:
+                own = list(range(index, end))
+                logged = logged._replace(message=rust.join_cause(logged.message, cause))
+            else:
+                own = [index, *self._find_following(index, logged)]
             self._taken.update(own)
             if logged.is_header and own[1:]:
                 logged = logged._replace(message=self._texts[own[1]].strip())
@@ -144,6 +149,7 @@ class Gatherer:
             for trace in find_traces([self._padded[index] for index in places], is_running=True)
             # Without frames, it is prose that begins with `at`.
             if trace.raised.frames
+            or any(link == "member" for link, _ in trace.raised.children)
             or trace.is_abort
             or trace.raised.type.endswith(("SyntaxError", "IndentationError"))
         ]

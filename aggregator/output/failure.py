@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from aggregator.output import forms, launchers, vllm
+from aggregator.output import forms, launchers, rust, vllm
 from aggregator.output.clue import FORM_CHARS, ROUTINE, Clue
 from aggregator.output.javascript import find_thrown
 from aggregator.output.log_line import read_log_line
@@ -86,7 +86,23 @@ def _read_ranked(ranking: Ranking, errors: Sequence[str], output: Sequence[str])
         return failure
     if trace:
         return Failure(_describe(trace) if trace.is_abort else reason.text, trace, list(errors))
-    return _read_output(output, reason, errors)
+    return _read_output(output, _complete_chain(reason, ranking), errors)
+
+
+def _complete_chain(reason: Reason, ranking: Ranking) -> Reason:
+    """If the reason is one line of an error of anyhow, return the error's message with its innermost cause.
+
+    Alone, `1: Permission denied` does not say what failed, and `Error: cannot load the settings` does not say why.
+    """
+    lines = [line.content for line in ranking.lines[-OUTPUT_LINES:]]
+    completed, start = reason, 0
+    while reason.text and start < len(lines):
+        cause, end = rust.read_cause(lines, start + 1)
+        has_reason = end > start + 1 and any(reason.text in line for line in lines[start:end])
+        if has_reason and (message := weigh(lines[start]).text):
+            completed = Reason(rust.join_cause(message, cause), ERROR)
+        start = end
+    return completed
 
 
 def _read_dead_engine(

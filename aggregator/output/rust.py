@@ -1,6 +1,7 @@
-"""Reads the panics of Rust."""
+"""Reads the panics of Rust, and the causes that anyhow prints below the message of an error."""
 
 import re
+from collections.abc import Sequence
 
 from aggregator.output.noise import is_other
 from aggregator.output.raised import AT, BEFORE, Frame, Raised, Read, reverse_frames
@@ -14,6 +15,11 @@ _RUST_NOISE = re.compile(
     r"::h[0-9a-f]{16}$|\[[0-9a-f]{8,16}\]|(?:::\{\{closure\}\}|::\{closure#\d{1,9}\}){1,9}$"
 )
 _RUST_CRATE = re.compile(r"\b[A-Za-z_]\w{0,99}(?=::)")
+_CAUSE_NUMBER = re.compile(r"^ {3,8}\d{1,2}: ")
+_CAUSE_LINES = 200
+
+ANYHOW_BACKTRACE = "Stack backtrace:"  # A panic writes these words in small letters.
+_AFTER_MESSAGE = ("stack backtrace:", "note: run with ", "thread '")
 
 
 def is_start(line: str) -> bool:
@@ -22,9 +28,60 @@ def is_start(line: str) -> bool:
 
 def is_echo(raised: Raised) -> bool:
     """Whether a panic only says that another thread panicked. The panic of that thread says why."""
-    return raised.type == "panic" and raised.message.endswith(
-        ("Any { .. }", "a scoped thread panicked", "PoisonError { .. }")
-    )
+    if raised.type != "panic":
+        return False
+    endings = ("Any { .. }", "a scoped thread panicked", "PoisonError { .. }")
+    return raised.message.endswith(endings) or "JoinError::Panic(" in raised.message
+
+
+def read_cause(lines: Sequence[str], start: int) -> tuple[str, int]:
+    """The innermost cause of the error whose message ends before `start`, and the index after its last line.
+
+    For `Caused by:`, `0: cannot read the file` and `1: Permission denied`, the cause is `Permission denied`. Of a cause
+    with several lines only the first one counts, because the others often quote the input.
+    """
+    heading = _find_heading(lines, start, "Caused by:")
+    if heading is None:
+        return "", skip_backtrace(lines, start)
+    # env_logger indents the whole block. Cargo indents its own causes by only two spaces.
+    margin = lines[heading].partition("C")[0] + "   "
+    causes: list[str] = []
+    end = heading + 1
+    for index, line in enumerate(lines[end : end + _CAUSE_LINES], end):
+        if line.startswith(margin) and line.strip():
+            causes.append(line)
+            end = index + 1
+        elif line.strip():
+            break
+    if not causes:
+        return "", start
+    numbered = [each for each in causes if _CAUSE_NUMBER.match(each)]
+    innermost = numbered[-1] if _CAUSE_NUMBER.match(causes[0]) else causes[0]
+    return _CAUSE_NUMBER.sub("", innermost).strip(), skip_backtrace(lines, end)
+
+
+def join_cause(message: str, cause: str) -> str:
+    return f"{message.rstrip(' :.')}: {cause}" if cause else message
+
+
+def skip_backtrace(lines: Sequence[str], start: int) -> int:
+    """The index after anyhow's backtrace, or `start` if none begins there.
+
+    The frames do not name the error, so that it has the same name with and without `RUST_BACKTRACE=1`.
+    """
+    heading = _find_heading(lines, start, ANYHOW_BACKTRACE)
+    if heading is None or not "".join(lines[heading + 1 : heading + 2]).lstrip().startswith("0: "):
+        return start
+    margin, end = lines[heading].partition("S")[0] + " ", heading + 1
+    while end < len(lines) and lines[end].startswith(margin):
+        end += 1
+    return end
+
+
+def _find_heading(lines: Sequence[str], start: int, heading: str) -> int | None:
+    """An empty line precedes a heading, unless the journal has dropped it."""
+    index = start + 1 if start < len(lines) and not lines[start].strip() else start
+    return index if index < len(lines) and lines[index].strip() == heading else None
 
 
 def read_rust(lines: list[str], start: int, is_running: bool) -> Read:
@@ -36,9 +93,7 @@ def read_rust(lines: list[str], start: int, is_running: bool) -> Read:
     place = _RUST_PLACE.match(old["place"] if old else head["rest"])
     index = start + 1
     while index < len(lines) and lines[index] and index - start <= BEFORE:
-        if lines[index].startswith(("stack backtrace:", "note: run with ", "thread '")) or is_other(
-            lines[index]
-        ):
+        if lines[index].startswith(_AFTER_MESSAGE) or is_other(lines[index]):
             break
         index += 1
     is_ended = index < len(lines) and lines[index].startswith(("stack backtrace:", "note: "))
@@ -46,7 +101,8 @@ def read_rust(lines: list[str], start: int, is_running: bool) -> Read:
         later = range(start + (1 if old else 2), index)
         index = next((number for number in later if not lines[number].startswith(" ")), index)
     below = "\n".join(lines[start + 1 : index]).strip()
-    raised = Raised("panic", "", old["message"] if old else below)
+    cause, index = read_cause(lines, index)
+    raised = Raised("panic", "", join_cause(old["message"] if old else below, cause))
     if index < len(lines) and lines[index].startswith("stack backtrace:"):
         raised.frames, index = _read_backtrace(lines, index + 1)
         reverse_frames(raised)

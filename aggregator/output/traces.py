@@ -220,6 +220,10 @@ def _scan(lines: list[str], is_running: bool) -> Iterator[tuple[Raised, int, int
             if raised and raised.type == "SyntaxError":  # Node shows its place above the message
                 above = range(max(free, start - BEFORE), start)
                 start = max((n for n in above if javascript.find_shown_line([lines[n]])), default=start)
+        elif line == "  [errors]: [" and index > free and at_frames.has_no_frames(lines[index - 1]):
+            start = index - 1
+            raised, index = at_frames.read_at(lines, start, index)
+            end = index
         else:
             raised, index = _read_other(lines, start, is_running)
             end = index
@@ -236,6 +240,8 @@ def _read_other(lines: list[str], start: int, is_running: bool) -> Read:
         return go.read_go(lines, start)
     if rust.is_start(line):
         return rust.read_rust(lines, start, is_running)
+    if line.endswith(rust.ANYHOW_BACKTRACE):  # Its frames would pass for those of JavaScript.
+        return None, max(start + 1, rust.skip_backtrace(lines, start))
     if ruby.is_start(line):
         return ruby.read_ruby(lines, start)
     if php.is_start(line):

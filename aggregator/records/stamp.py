@@ -1,6 +1,7 @@
 """The date and names of a sample, by which any node can tell whether an order has erased it.
 
 The stamp is a further field in the stored record. Earlier releases ignore it, and pass it on with the other bytes.
+The version that has named the sample is a field of its own, because earlier releases refuse a longer stamp.
 
 A program sends its last log lines with each error, so a new record may repeat the lines of an erased one. Therefore a
 sample is as old as its oldest line.
@@ -12,6 +13,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator import __version__
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
 
@@ -33,17 +35,30 @@ class _Dated(msgspec.Struct):
     time: float | str | None = None
 
 
+class _Named(msgspec.Struct):
+    named_by: str = ""
+
+
 class _Logged(msgspec.Struct):
     logs: list[str] = []
 
 
 _decode_fields = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
 _decode_date = msgspec.msgpack.Decoder(_Dated).decode
+_decode_version = msgspec.msgpack.Decoder(_Named).decode
 _decode_logs = msgspec.msgpack.Decoder(_Logged).decode
 
 
 def add_stamp(record: bytes, stamp: Stamp) -> bytes:
-    return msgspec.msgpack.encode({**_decode_fields(record), "stamp": stamp})
+    return msgspec.msgpack.encode({**_decode_fields(record), "stamp": stamp, "named_by": __version__})
+
+
+def read_version(record: bytes) -> str:
+    """The version that has named a sample. It is empty for versions before 0.27.0."""
+    try:
+        return _decode_version(record).named_by
+    except UNREADABLE:
+        return ""
 
 
 def read_stamp(record: bytes, day: int | None = None) -> Stamp:

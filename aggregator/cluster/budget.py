@@ -113,7 +113,12 @@ class Budget:
 
     def _is_made_everywhere(self, decision: Decision) -> bool:
         """Every node finds outages, links and the members of patterns, and ends a mute in the name of its author."""
-        if decision.kind in (kinds.MERGE.name, kinds.CONTINUES.name):
+        if decision.kind in (
+            kinds.MERGE.name,
+            kinds.CONTINUES.name,
+            kinds.UPGRADED.name,
+            kinds.SUPPRESS.name,
+        ):
             return is_automatic(decision)
         return decision.kind == kinds.OUTAGE.name or (
             decision.kind == kinds.MUTE.name and decision.origin != self._peer

@@ -32,6 +32,7 @@ FEATURES = {
     "quiet": "quiet issues, code owners, and the last changes of a failing line",
     "faults": "the faults of machines, and the errors that they hold",
     "renames": "which errors continue an earlier one after a refactoring",
+    "upgrades": "which errors an upgrade has renamed",
 }
 
 

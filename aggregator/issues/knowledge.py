@@ -98,7 +98,11 @@ def known_total(
         forgotten = known.shared.read(kinds.FORGET, group) or 0
         month = yield from total_after(forgotten, signatures, known.ledger, known.history, services)
         total = month or total
-    if total and len(signatures) > 1 and (newest := find_newest_name(known.shared, group)) != group:
+    if (
+        total
+        and len(signatures) > 1
+        and (newest := find_newest_name(known.shared, group, signatures)) != group
+    ):
         total = _with_newest_code(total, (yield from known.ledger.total([newest], services)))
     return _with_title(total, group, known.shared)
 

@@ -191,12 +191,12 @@ class ReleaseReview:
         return others
 
     def find_links(self, release: Release) -> Slowly[list[Link]]:
-        """The links of the release's errors that began after the baseline."""
+        """The links of the release's refactored errors that began after the baseline."""
         baseline, links = self.find_baseline(release), list[Link]()
         for entry in (yield from self._sort_entries([release]))[release]:
             yield
             link = find_link(self._known.shared, entry.group)
-            if link and not baseline.makes_known(link.began.release):
+            if link and not link.version and not baseline.makes_known(link.began.release):
                 links.append(link)
         return sorted(links, key=lambda each: (each.began.at, each.newer))
 

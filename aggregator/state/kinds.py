@@ -37,7 +37,7 @@ from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
 from aggregator.state.invitations import InvitationUse
 from aggregator.state.jobs import ScheduledJob
-from aggregator.state.links import Beginning
+from aggregator.state.links import Beginning, Version
 from aggregator.state.news import Announcement
 from aggregator.state.patterns import Pattern
 from aggregator.state.provenance import Provenance
@@ -125,6 +125,8 @@ RUNS = Declared("runs", OF_NAME, ServiceRuns)  # the recent releases of a servic
 MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 # newer name, older name: the first occurrence under the newer name (see `links`)
 CONTINUES = Declared("continues", OF_TWO_NAMES, Beginning)
+# new name, old name: the version of this program that gave the new name (see `links`)
+UPGRADED = Declared("upgraded", OF_TWO_NAMES, str, has_type(Version))
 PATTERN = Declared("pattern", OF_NAME, Pattern)  # the messages that are counted under that name
 RULE = Declared("rule", OF_NAME, Rule)  # who hears of which errors
 # a scope: Unix milliseconds; its samples until then are erased

@@ -9,7 +9,7 @@ from aggregator.state import kinds
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
-from aggregator.state.links import Link, index_links
+from aggregator.state.links import Link, Upgrades, index_links, index_upgrades
 from aggregator.state.patterns import Pattern, index_patterns, is_automatic, is_pattern
 from aggregator.state.rules import Rules, index_rules
 from aggregator.state.runs import ServiceRuns
@@ -66,8 +66,12 @@ def canonical(shared: SharedState, group: str) -> str:
 
 
 def links_of(shared: SharedState) -> Mapping[str, Sequence[Link]]:
-    """All links by their newer name, including those that have ended."""
+    """All links of refactorings by their newer name, including those that have ended."""
     return shared.derived(kinds.CONTINUES.name, index_links)
+
+
+def upgrades_of(shared: SharedState) -> Upgrades:
+    return shared.derived(kinds.UPGRADED.name, index_upgrades)
 
 
 def is_in_force(shared: SharedState, link: Link) -> bool:
@@ -78,7 +82,17 @@ def is_in_force(shared: SharedState, link: Link) -> bool:
 
 def find_link(shared: SharedState, group: str) -> Link | None:
     """The link by which this group continues an older error."""
-    return next((each for each in links_of(shared).get(group, ()) if is_in_force(shared, each)), None)
+    links = chain(upgrades_of(shared).by_newer.get(group, ()), links_of(shared).get(group, ()))
+    return next((each for each in links if is_in_force(shared, each)), None)
+
+
+def list_upgraded_names(shared: SharedState, group: str) -> list[str]:
+    """This group and the names that upgrades have given it. All of them stand for the same code."""
+    names = [group]
+    for name in names:  # The list grows during the loop.
+        links = upgrades_of(shared).by_older.get(name, ())
+        names += [each.newer for each in links if is_in_force(shared, each) and each.newer not in names]
+    return names
 
 
 def list_names(shared: SharedState, group: str) -> list[str]:
@@ -92,12 +106,20 @@ def list_names(shared: SharedState, group: str) -> list[str]:
 def list_links(shared: SharedState, group: str) -> list[Link]:
     """The links in force among all groups that are one bug with `group`, the oldest first."""
     links = filter(None, (find_link(shared, each) for each in joined(shared, group)))
-    return sorted(links, key=lambda each: (each.began.at, each.newer))
+    return sorted(links, key=lambda each: _order_link(shared, each))
 
 
-def find_newest_name(shared: SharedState, group: str) -> str:
-    """The latest name that continues this group, or the group itself."""
-    names = (each.newer for each in reversed(list_links(shared, group)))
+def _order_link(shared: SharedState, link: Link) -> tuple[int, int, str]:
+    """The link of an upgrade has no time of its own, so it follows the link of the code that it has renamed."""
+    names = list_names(shared, link.newer)
+    times = (found.began.at for each in names if (found := find_link(shared, each)))
+    return link.began.at or max(times), len(names), link.newer
+
+
+def find_newest_name(shared: SharedState, group: str, among: Container[str] | None = None) -> str:
+    """The latest name `among` these that continues this group, or the group itself."""
+    newer = (each.newer for each in reversed(list_links(shared, group)))
+    names = (each for each in newer if among is None or each in among)
     return next((each for each in names if group in list_names(shared, each)), group)
 
 

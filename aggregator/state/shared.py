@@ -24,7 +24,8 @@ RANKS = {
     for rank, some in (
         (0, (kinds.BAN, kinds.PANIC)),
         (1, (kinds.ERASE, kinds.SETTING, kinds.RULE)),
-        (1, (kinds.CONTINUES,)),  # A merge without it may hide the decisions about the older name.
+        # A merge without one of these may hide the decisions about the older name.
+        (1, (kinds.CONTINUES, kinds.UPGRADED)),
         (2, (kinds.MUTE, kinds.FORGET, kinds.RESOLVE, kinds.ISSUE_LOG, kinds.SUPPRESS)),
         (2, (kinds.MERGE, kinds.PATTERN, kinds.GENERATION)),
     )

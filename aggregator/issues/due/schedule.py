@@ -61,6 +61,7 @@ DECIDING = (
     kinds.GENERATION.name,
     kinds.MERGE.name,
     kinds.CONTINUES.name,
+    kinds.UPGRADED.name,
 )
 
 Place = tuple[str, str]  # repository, group

@@ -25,6 +25,7 @@ ENDING = (kinds.CLOSING.name, kinds.RESOLVE.name, kinds.SUPPRESS.name)
 ABOUT_MANY = (
     kinds.MERGE.name,
     kinds.CONTINUES.name,
+    kinds.UPGRADED.name,
     kinds.OUTAGE.name,
     kinds.RULE.name,
     kinds.RENAMED.name,

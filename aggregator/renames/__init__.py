@@ -1,4 +1,5 @@
-"""Finds the error of an earlier release that a new error continues, because a refactoring has only changed its name.
+"""Finds the error of an earlier release that a new error continues, because only its name has changed.
 
-`call_paths` compares two stack traces, `matching` links the errors, and `ending` ends a wrong link.
+After a refactoring, `call_paths` compares two stack traces, `matching` links the errors, and `ending` ends a wrong
+link. `upgrades` links the errors that a version of this program has renamed.
 """

@@ -6,16 +6,25 @@ releases has only one of the names.
 """
 
 from collections.abc import Iterable
+from itertools import product
 
 from msgspec.structs import replace
 
 from aggregator.issues.knowledge import Knowledge
 from aggregator.renames.error_releases import ReleaseKey, find_releases
+from aggregator.renames.linking import list_repositories
 from aggregator.state import Decision, SharedState, joined, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.links import Link
-from aggregator.state.lookups import find_link, is_in_force, links_of, list_links, list_names
-from aggregator.state.patterns import CORRECTED
+from aggregator.state.lookups import (
+    find_link,
+    is_in_force,
+    links_of,
+    list_links,
+    list_names,
+    list_upgraded_names,
+)
+from aggregator.state.patterns import CORRECTED, is_automatic
 from aggregator.steps import Slowly
 
 
@@ -26,28 +35,37 @@ def end_wrong_link(group: str, known: Knowledge) -> Slowly[list[Decision]]:
     releases: dict[str, set[ReleaseKey]] = {}
     for link in list_links(shared, group):
         yield
+        if link.version:
+            continue
         # Two nodes with different samples may have chosen different older names.
         for other in links_of(shared)[link.newer]:
             if other != link and is_in_force(shared, other):
                 return [_withdraw_merge(other)]
         original = list_names(shared, link.older)[-1]
         if original not in releases:
-            releases[original] = set(find_releases(original, known))
-        own = find_releases(link.newer, known)
+            releases[original] = _find_releases_of_code(original, known)
+        own = _find_releases_of_code(link.newer, known)
         if not own.isdisjoint(releases[original]):
             return end_link(shared, link)
         releases[original] |= own
     return []
 
 
+def _find_releases_of_code(name: str, known: Knowledge) -> set[ReleaseKey]:
+    """The releases of an error under this name, and under the names that upgrades have given it."""
+    return {
+        key for each in list_upgraded_names(known.shared, name) for key in find_releases(each, known)
+    }
+
+
 def end_link(shared: SharedState, link: Link) -> list[Decision]:
-    """A withdrawn mute keeps its version, so that it outranks no later order."""
-    unmuted = [replace(each, value=None) for each in _list_inherited_mutes(shared, link.newer)]
-    return [_withdraw_merge(link), *unmuted]
+    """A withdrawn mute or decline keeps its version, so that it outranks no later order."""
+    withdrawn = [replace(each, value=None) for each in _list_inherited(shared, link.newer)]
+    return [_withdraw_merge(link), *withdrawn]
 
 
 def unmute_split_errors(shared: SharedState, changes: Iterable[Change]) -> list[Change]:
-    """The further changes for a person's `split`. An error that no longer continues another one loses its mute."""
+    """The further changes for a person's `split`. An error whose link ends loses its mute and its decline."""
     merges = [set(subject.split(" ")) for kind, subject, _ in changes if kind == kinds.MERGE.name]
     links = (
         link
@@ -55,14 +73,23 @@ def unmute_split_errors(shared: SharedState, changes: Iterable[Change]) -> list[
         for name in names
         if (link := find_link(shared, name)) and link.older in names
     )
-    muted = {each.subject for link in links for each in _list_inherited_mutes(shared, link.newer)}
-    return [kinds.MUTE.change(name, value=None) for name in sorted(muted)]
+    inherited = {
+        (each.kind, each.subject) for link in links for each in _list_inherited(shared, link.newer)
+    }
+    return [(kind, subject, None) for kind, subject in sorted(inherited)]
 
 
-def _list_inherited_mutes(shared: SharedState, name: str) -> list[Decision]:
-    """The mutes of this name and of the names that continue it. A muted error is never linked, so none is its own."""
-    leaving = (each for each in sorted(joined(shared, name)) if name in list_names(shared, each))
-    return [mute for each in leaving if (mute := shared.find(kinds.MUTE, each)) and mute.value]
+def _list_inherited(shared: SharedState, name: str) -> list[Decision]:
+    """The mutes and the copied declines of this name and of the names that continue it.
+
+    A muted error is never linked, so none of these mutes is its own.
+    """
+    names = joined(shared, name)
+    leaving = [each for each in sorted(names) if name in list_names(shared, each)]
+    mutes = filter(None, (shared.find(kinds.MUTE, each) for each in leaving))
+    places = product(leaving, sorted(list_repositories(shared, names)))
+    declines = filter(None, (shared.find(kinds.SUPPRESS, *each) for each in places))
+    return [each for each in (*mutes, *filter(is_automatic, declines)) if each.value]
 
 
 def _withdraw_merge(link: Link) -> Decision:

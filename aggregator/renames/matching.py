@@ -18,6 +18,7 @@ from aggregator.issues.knowledge import Knowledge
 from aggregator.renames.call_paths import CallPath, is_aligned
 from aggregator.renames.ending import end_link
 from aggregator.renames.error_releases import ReleaseKey, find_releases, name_first_release
+from aggregator.renames.linking import is_untouched
 from aggregator.state import Decision, canonical, joined, kinds
 from aggregator.state.erasures import milliseconds
 from aggregator.state.links import Beginning
@@ -99,16 +100,8 @@ class _Matcher:
         return None if was_split else best[-1]
 
     def _is_free(self, name: str) -> bool:
-        """An error is linked at most once, and only while it has no issue and no decision of its own."""
-        shared = self._shared
-        if name in links_of(shared) or shared.read(kinds.MUTE, name) or shared.read(kinds.RESOLVE, name):
-            return False
-        # Later names may already continue it, if its older name arrived late.
-        return all(
-            self._find_original(each) == name
-            and not any(fact.number for _, fact in shared.facts_about(each))
-            for each in joined(shared, name)
-        )
+        """An error is linked at most once."""
+        return name not in links_of(self._shared) and is_untouched(self._shared, name)
 
     def _follows(self, error: _Error, older: _Error) -> bool:
         """Whether both errors name releases of their service, and no release has had both."""
@@ -138,7 +131,7 @@ class _Matcher:
                 return []
             if link := find_link(self._shared, name):
                 # The order in which the errors of one release arrive must not matter, but an older link stays.
-                if rival.release != error.release:
+                if rival.release != error.release or link.version:
                     return []
                 ended += end_link(self._shared, link)
         return [*ended, *self._link(match)]

@@ -195,6 +195,8 @@ def _describe_readiness(cluster: "Cluster | None", joiner: Joiner) -> FleetReadi
     return FleetReadiness(
         is_heard=lambda: cluster.election.is_synced() and cluster.attendance.has_heard_all(),
         knows_links=lambda: not machines_without(cluster, "renames"),
+        is_synced=cluster.election.is_synced,
+        is_fetching=lambda: cluster.fetcher.is_behind,
     )
 
 

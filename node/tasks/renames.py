@@ -3,9 +3,13 @@
 The pattern service reads the samples, and passes them on. A sample is stored after its counts, and may come
 from another machine. So a new error is *awaited* until its sample has been compared. Meanwhile it gets no issue, no
 notification and no outage, and the check of a release waits for it.
+
+Any new error may be an old one that an upgrade has renamed. So all new errors are awaited while the node is *starting*:
+until it has read its own samples, and those that it has fetched from its fleet after the first sync.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from math import inf
 from typing import NamedTuple
 
 import structlog
@@ -20,12 +24,14 @@ from aggregator.renames.error_releases import has_release, mark_releases, name_f
 from aggregator.renames.matching import link_errors
 from aggregator.signature.s1 import VERSION, Description
 from aggregator.state import Decision, kinds
+from aggregator.state.lookups import list_upgraded_names
 from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices, wait_beat
 from node.patterns.service import PatternService
 from node.store import StoreError
 from node.store.sample_feed import Listed
 from node.store.state import Facts, StateStore
+from node.tasks.upgrades import UpgradeLinker
 
 PATIENCE = 10.0  # A new error waits this many seconds for its sample.
 OVERDUE = 60.0  # It waits this much longer if the node is too busy, or cannot read its samples.
@@ -41,6 +47,8 @@ class FleetReadiness(NamedTuple):
 
     is_heard: Callable[[], bool] = lambda: True
     knows_links: Callable[[], bool] = lambda: True  # All full nodes have this feature.
+    is_synced: Callable[[], bool] = lambda: True
+    is_fetching: Callable[[], bool] = lambda: False  # This node still lacks samples that it can get.
 
 
 class RenameService:
@@ -63,19 +71,27 @@ class RenameService:
         self._compared = set[str]()  # These signatures are not awaited again.
         self._deadlines: dict[str, float] = {}  # elapsed seconds, by awaited signature
         self._postponed: dict[int, set[str]] = {}  # For each key, these errors could not be linked yet.
-        self._linked = {name for names in known.shared.subjects(kinds.CONTINUES) for name in names}
+        self._linked = set[str]()
+        self._watch(name for names in known.shared.subjects(kinds.CONTINUES) for name in names)
         # These errors have occurred since their links were last checked.
         self._unchecked = {name for name in self._linked if name in known.ledger}
         self._marks: dict[str, int] = {}  # `mark_releases` at the last check, by signature
         self._has_read = False
+        self._starting_until: float | None = (
+            inf  # It is None after the start, and infinite before the first sync.
+        )
         self._pruned = clock.elapsed()
         self._wake, self._lock = trio.Event(), trio.Lock()
         known.ledger.on_change(self._on_counted)
         state.on_commit(self._on_commit)
         patterns.on_sample(self._on_sample)
+        self._upgrades = UpgradeLinker(known, state, lambda: self._wake.set())
+        patterns.on_other_name(self._upgrades.on_other_name)
 
     def is_awaited(self, group: str) -> bool:
         """Whether this new error may turn out in a moment to continue another one."""
+        if self._is_reading() or self._upgrades.is_awaited(group):
+            return True
         deadline = self._deadlines.get(group)
         if deadline and self._clock.elapsed() < deadline + OVERDUE and self._has_other_release(group):
             return True
@@ -83,13 +99,27 @@ class RenameService:
 
     def waits_for_fleet(self) -> bool:
         """Whether this node has links to make once it has heard its fleet. Nobody waits for an older node's upgrade."""
+        if self._is_reading() or self._upgrades.has_new_names:
+            return True
         return bool(self._postponed) and (not self._fleet.is_heard() or self._fleet.knows_links())
+
+    def _is_reading(self) -> bool:
+        """Before its first sync, a node waits only for its own samples, because it may never reach its fleet."""
+        return self._starting_until is not None and (not self._has_read or self._fleet.is_synced())
 
     async def run(self) -> None:
         """Until cancelled. Without releases, it sleeps."""
         has_failed = False
         while True:
-            if not (has_failed or self._deadlines or self._postponed or self._unchecked):
+            is_starting, has_work = self._starting_until is not None, self._upgrades.has_work
+            if not (
+                has_failed
+                or is_starting
+                or has_work
+                or self._deadlines
+                or self._postponed
+                or self._unchecked
+            ):
                 await self._wake.wait()
             await wait_beat(LOOK)
             self._wake = trio.Event()
@@ -99,13 +129,15 @@ class RenameService:
             except StoreError as error:
                 if not has_failed:
                     log.error("could not link renamed errors", reason=str(error))
-                has_failed = True
+                has_failed, self._starting_until = True, None
 
     async def wait_compared(self) -> None:
         """Wait for the samples of the errors that are new now, for at most `PATIENCE`. Raises `StoreError`."""
         await self.catch_up()
         awaited, end = list(self._deadlines), trio.current_time() + PATIENCE
-        while trio.current_time() < end and any(each in self._deadlines for each in awaited):
+        while trio.current_time() < end and (
+            self._is_reading() or any(each in self._deadlines for each in awaited)
+        ):
             await trio.sleep(POLL)
             await self.catch_up()
 
@@ -113,8 +145,13 @@ class RenameService:
         """Read the new samples, and make the decisions that are missing. Raises `StoreError`."""
         async with self._lock:
             now = self._clock.elapsed()  # A wait ends only after a read that began after its deadline.
+            has_samples = self._has_samples(now)
             await self._patterns.catch_up()
             self._has_read = True
+            if self._fleet.is_heard():
+                await self._upgrades.link()
+            if has_samples:
+                self._starting_until = None
             await self._end_wrong_links()
             await self._link_new_errors()
             await self._end_wrong_links()
@@ -123,6 +160,13 @@ class RenameService:
                     self._finish(signature)
             if now - self._pruned > PRUNE:
                 self._prune()
+
+    def _has_samples(self, now: float) -> bool:
+        """Whether the start may end. In a storm of new errors, a node never stops fetching, so the wait has a limit."""
+        if self._starting_until is None or not self._fleet.is_synced():
+            return False
+        self._starting_until = min(self._starting_until, now + OVERDUE)
+        return not self._fleet.is_fetching() or now >= self._starting_until
 
     async def _link_new_errors(self) -> None:
         ledger = self._known.ledger
@@ -183,6 +227,12 @@ class RenameService:
                 decisions += found
         return list(filter(self._known.shared.is_news, decisions))
 
+    def _watch(self, names: Iterable[str]) -> None:
+        """Check the link of a refactoring whenever one of its errors occurs, also under a name from an upgrade."""
+        self._linked.update(
+            each for name in names for each in list_upgraded_names(self._known.shared, name)
+        )
+
     def _check_again(self, signature: str) -> None:
         self._marks.pop(signature, None)
         self._unchecked.add(signature)
@@ -236,8 +286,10 @@ class RenameService:
     def _on_commit(self, _facts: Facts, decisions: Sequence[Decision]) -> None:
         for decision in decisions:
             if decision.kind == kinds.CONTINUES.name:
-                self._linked.update(decision.names)
-            elif decision.kind != kinds.MERGE.name:
+                self._watch(decision.names)
+            elif decision.kind in (kinds.MERGE.name, kinds.UPGRADED.name):
+                self._watch(self._linked.intersection(decision.names))
+            else:
                 continue
             for name in self._linked.intersection(decision.names):
                 self._check_again(name)

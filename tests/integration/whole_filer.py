@@ -43,6 +43,7 @@ class WholeFiler(Counted):
         self.settings, self.github = filing_to(OLD), TwoRepositories(self.clock)
         self.told, self.reason = [], None
         self.is_heard = self.is_upgraded = True
+        self.is_fetching = False
 
     async def start(self):
         await super().start()
@@ -54,7 +55,9 @@ class WholeFiler(Counted):
             context, self.known, self.state, OtherNodes(lambda _: self.reason), access, b"k" * 32
         )
         self.patterns = PatternService(self.known, self.state, self.store, self.clock)
-        fleet = FleetReadiness(lambda: self.is_heard, lambda: self.is_upgraded)
+        fleet = FleetReadiness(
+            lambda: self.is_heard, lambda: self.is_upgraded, is_fetching=lambda: self.is_fetching
+        )
         self.renames = RenameService(self.known, self.state, self.clock, self.patterns, fleet)
         self.issues.before_run(self.renames.wait_compared)
         self.issues.postpone(self.renames.is_awaited)

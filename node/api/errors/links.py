@@ -16,7 +16,29 @@ from node.api.schemas.errors import LinkRow
 def describe_link(link: Link, known: Knowledge) -> LinkRow:
     summary = known.ledger.summaries.get(link.newer)
     title = summary.titles[0] if summary and summary.titles else ""
-    return LinkRow(name=link.newer, continues=link.older, since_release=link.began.release, title=title)
+    return LinkRow(
+        name=link.newer,
+        continues=link.older,
+        since_release=link.began.release,
+        title=title,
+        since_version=link.version,
+    )
+
+
+def find_unused_names(links: Sequence[Link], known: Knowledge) -> set[str]:
+    """An upgrade links a new name before it occurs. People need not hear of a name that may never occur."""
+    unused: set[str] = set()
+    continued: set[str] = set()  # A name that is in use continues these names.
+    for link in reversed(links):
+        if (
+            link.version
+            and link.newer not in continued
+            and not known.ledger.all_signatures_of(link.newer)
+        ):
+            unused.add(link.newer)
+        else:
+            continued.add(link.older)
+    return unused
 
 
 def compare_links(
@@ -29,7 +51,7 @@ def compare_links(
     rows: list[LinkRow] = []
     for link in links:
         row, older, newer = describe_link(link, known), calls.get(link.older), calls.get(link.newer)
-        if older and newer:
+        if older and newer and not link.version:
             removed = [each for each in older if each not in newer]
             added = [each for each in newer if each not in older]
             row = replace(row, removed_calls=removed, added_calls=added)

@@ -33,7 +33,7 @@ from node.api.errors.census import count_listed
 from node.api.errors.code import describe_code
 from node.api.errors.index import OwnErrors
 from node.api.errors.lifetime import describe_lifetime
-from node.api.errors.links import compare_links
+from node.api.errors.links import compare_links, find_unused_names
 from node.api.errors.rows import Listing, RowBuilder
 from node.api.errors.search import BadFilterError, Matches, Search, Selection, cut_page, sum_up
 from node.api.errors.timeline import (
@@ -179,7 +179,9 @@ class ErrorList:
         signatures, repository = signatures_of(group, self._known), verdicts[0].repository
         related = await run_in_slices(related_to(group, repository, self._known))
         first = self._known.ledger.all_signatures_of(named) if pattern_of(self._state, group) else ()
-        links = list_links(self._state, group)
+        all_links = list_links(self._state, group)
+        unused = find_unused_names(all_links, self._known)
+        links = [each for each in all_links if each.newer not in unused]
         # A member of a pattern shows its own sample, and a renamed error shows its newest code.
         sampled = dict.fromkeys([*first, *(each.newer for each in reversed(links)), *signatures])
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
@@ -201,7 +203,7 @@ class ErrorList:
             errors=await run_in_slices(
                 self._error_rows.list_group(signatures, group, verdicts, listing)
             ),
-            joined=sorted(joined(self._state, group) - {group}),
+            joined=sorted(groups - unused - {group}),
             related=[other.group for other in related],
             mute=self._state.value(kinds.MUTE.name, group),
             # Redacting a crafted record takes up to a second.

@@ -220,7 +220,7 @@ class DecisionRow(msgspec.Struct, frozen=True):
 
 
 class LinkRow(msgspec.Struct, frozen=True, kw_only=True):
-    """An error that continues an error of an earlier release, because a refactoring has only changed its name."""
+    """An error that continues an error of an earlier release, because only its name has changed."""
 
     name: str
     continues: str
@@ -229,6 +229,8 @@ class LinkRow(msgspec.Struct, frozen=True, kw_only=True):
     # The stack traces of the two names differ in these calls. Only `Detail` has them, and only if it has both samples.
     removed_calls: list[str] = []
     added_calls: list[str] = []
+    # If an upgrade to this version of the node has changed the name, and not a refactoring, `since_release` is empty.
+    since_version: str = ""
 
 
 class Detail(OldRow, msgspec.Struct, frozen=True):

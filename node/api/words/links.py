@@ -10,8 +10,19 @@ CALLS = 3  # A line names this many calls.
 EXPLANATION = "the same failure as in an earlier release, in refactored code"
 
 
+def explain_links(links: Sequence[LinkRow]) -> str:
+    return (
+        "the same failure under a new name" if any(each.since_version for each in links) else EXPLANATION
+    )
+
+
 def describe_link(link: LinkRow) -> str:
-    return f"{link.name[:NAME]} continues {link.continues[:NAME]} since release {shorten_release(link.since_release)}"
+    since = (
+        f"aggregator {link.since_version}"
+        if link.since_version
+        else f"release {shorten_release(link.since_release)}"
+    )
+    return f"{link.name[:NAME]} continues {link.continues[:NAME]} since {since}"
 
 
 def list_changes(link: LinkRow) -> list[str]:

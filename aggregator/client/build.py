@@ -22,6 +22,7 @@ from shlex import quote
 import aggregator
 from aggregator import limits
 from aggregator.client.capture import is_library
+from aggregator.client.hosts.extensions import find_extension
 from aggregator.client.settings import BLANKS
 from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.redact import (
@@ -183,7 +184,11 @@ class Builder:
             "line": line or 0,
             "source": self._redact(_read_statement(file, line or 0), SOURCE_CHARS),
         }
-        if is_library(file):
+        if extension := find_extension(file, module):
+            # The node takes a compiled frame for a dependency's unless it has this mark.
+            if not is_library(extension):
+                frame["in_app"] = True
+        elif is_library(file):
             frame["in_app"] = False
         elif "-packages" in file:  # By its path alone, the node would take it for a dependency.
             frame["in_app"] = True
@@ -197,7 +202,7 @@ class Builder:
         """Give the innermost frame of the program the lines around it."""
         for at in range(len(frames) - 1, -1, -1):
             frame = frames[at]
-            if frame["source"] and (frame.get("in_app", True) or "variables" in frame):
+            if frame["source"] and (_is_in_program(frame) or "variables" in frame):
                 frames[at] = frame | self._recall_snippet(places, at)
                 return
 
@@ -285,6 +290,14 @@ class Builder:
                 line.sent = line.sent or self._redact(_format_line(line), limits.LOG_LINE_CHARS)
                 redacted.append(line.sent)
         return redacted
+
+
+def _is_in_program(frame: Map) -> bool:
+    """Dependencies may provide the source of their compiled and generated code, as msgpack and attrs do."""
+    if "in_app" in frame:
+        return frame["in_app"]
+    is_generated = frame["file"].startswith("<") and "generated" in frame["file"]
+    return not is_generated and not find_extension(frame["file"], frame["module"])
 
 
 def _read_statement(file: str, line: int) -> str:

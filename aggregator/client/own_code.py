@@ -29,11 +29,12 @@ def name_own_code(names: tuple[str, ...]) -> None:
 
 @functools.lru_cache(maxsize=4_096)
 def is_installed_own(file: str) -> bool:
-    """Whether a source file is in a directory of installed packages, and yet belongs to the program."""
+    """Whether the file of a module is in a directory of installed packages, and yet belongs to the program."""
     ends = [file.rfind(f"{folder}/") + len(folder) for folder in FOLDERS if f"{folder}/" in file]
     if not ends:
         return False
     root, path = file[: max(ends)], file[max(ends) + 1 :]
+    # The ending of `depot/scale.cpython-311-x86_64-linux-gnu.so` stays, because only the beginning is compared.
     module = f"{path.removesuffix('.py').replace('/', '.')}."
     if module.startswith("aggregator."):
         return False
@@ -54,7 +55,7 @@ def _list_own_files(root: str) -> frozenset[str]:
                 and (name in named or _is_local(metadata))
             ):
                 paths = (line.partition(",")[0] for line in _read(metadata, "RECORD").splitlines())
-                files.update(path for path in paths if path.endswith(".py"))
+                files.update(path for path in paths if path.endswith((".py", ".so")))
     return frozenset(files)
 
 

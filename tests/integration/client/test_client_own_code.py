@@ -81,3 +81,34 @@ def test_installed_package_gives_the_error_of_the_checkout(tmp_path):
     assert find_name("b/site-packages", None, ", own_code=['depot']") == checkout
     assert find_name("c/site-packages", None, AGGREGATOR_OWN_CODE="shop,depot") == checkout
     assert find_name("d/site-packages", None).name != checkout.name
+
+
+# Cython gives its frames the variables of their module, and the relative path of their source.
+COMPILED = """
+import types
+for source, extension in MODULES:
+    name = source.rpartition(".")[0].replace("/", ".")
+    sys.modules[name] = module = types.ModuleType(name)
+    module.__file__ = extension
+    exec(compile("def print_label(parcel):\\n    return parcel.code", source, "exec"), vars(module))
+    def ship():
+        module.print_label(None)
+    try: ship()
+    except AttributeError: aggregator.capture()
+"""
+
+
+def test_only_compiled_frames_of_the_program_are_marked(tmp_path, root):
+    ending = ".cpython-311-x86_64-linux-gnu.so"
+    modules = [
+        ("depot/scale.pyx", install(root, "depot", f"depot/scale{ending}")),
+        ("named/scale.py", install(root, "named", f"named/scale{ending}", origin=None)),
+        ("shop/scale.pyx", f"{tmp_path}/shop/scale{ending}"),
+        ("packer/scale.pyx", install(root, "packer", f"packer/scale{ending}", origin=None)),
+    ]
+    (root / "packer/scale.pyx").write_text("def print_label(parcel):\n    return parcel.code\n")
+    program = f"sys.path.append({str(root)!r})\naggregator.install('shop', own_code=['named'])"
+    records = report(tmp_path, program + COMPILED.replace("MODULES", repr(modules)))
+    stacks = [each["exceptions"][0]["frames"] for each in records]
+    assert [frames[-1].get("in_app") for frames in stacks] == [True, True, True, None]
+    assert [frame["function"] for frame in stacks[-1] if "snippet" in frame] == ["ship"]

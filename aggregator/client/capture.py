@@ -13,6 +13,7 @@ import time
 from types import FunctionType, ModuleType
 
 from aggregator import limits
+from aggregator.client.hosts.extensions import find_extension
 from aggregator.client.hosts.variables import read_locals
 from aggregator.client.own_code import FOLDERS, is_installed_own
 from aggregator.client.short_repr import ShortRepr
@@ -51,6 +52,15 @@ def is_library(file: str) -> bool:
     if any(folder in file for folder in PACKAGES):
         return not is_installed_own(file)
     return file.startswith(STANDARD_LIBRARY)
+
+
+def is_program_frame(frame: FrameType) -> bool:
+    """Whether a frame is certain to run the program's own code. Generated code, as in `<string>`, is not."""
+    file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))
+    file = find_extension(file, module) or file
+    return (
+        file.endswith((".py", ".so")) and not is_library(file) and not module.startswith("aggregator.")
+    )
 
 
 def find_caller() -> FrameType:

@@ -25,6 +25,7 @@ _ERROR_LEVELS = frozenset((".error", ".critical", ".fatal"))
 _QUIET_LEVELS = frozenset((".debug", ".info"))  # These are often turned off.
 _WRITES = _ERROR_LEVELS | {".warning", ".warn", ".log", ".write", "print"}
 _LEAVES = ("POP_EXCEPT", "RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE")
+_OUTSIDE = -1  # No instruction has this offset.
 
 
 def shows_exception_next(frame: FrameType) -> bool:
@@ -69,14 +70,28 @@ def list_unconditional_raises(code: CodeType) -> frozenset[int]:
 
 @functools.lru_cache(maxsize=256)
 def catches_everything(code: CodeType, offset: int) -> bool:
-    """Return whether the last clause before this offset is `except Exception` or wider."""
-    caught = ""
-    for before, each in pairwise(each for each in _disassemble(code) if each.offset < offset):
-        if each.opname == "PUSH_EXC_INFO":
-            caught = "BaseException"
-        elif each.opname == "CHECK_EXC_MATCH":
-            caught = before.argval
-    return caught in ("Exception", "BaseException")
+    """Return whether the innermost `except` block around this offset catches `Exception` or more.
+
+    The last clause before the offset may be another one, because the block may contain a `try` statement of its own.
+    """
+    instructions = _disassemble(code)
+    call = max((each.offset for each in instructions if each.offset <= offset), default=0)
+    return any(
+        call in _find_ends(instructions, start, {call}) for start in _find_catch_alls(instructions)
+    )
+
+
+def _find_catch_alls(instructions: list[Instruction]) -> Iterator[int]:
+    """Yield the offset after which each block of `except Exception`, `except BaseException` or `except:` begins."""
+    # A bare `except:` discards the exception at the place where another clause would compare it.
+    discards = {each.offset for each in instructions if each.opname == "POP_TOP"}
+    for before, each, after in zip(instructions, instructions[1:], instructions[2:], strict=False):
+        is_bare = each.opname == "PUSH_EXC_INFO" and after.offset in discards
+        is_wide = each.opname == "CHECK_EXC_MATCH" and before.argval in ("Exception", "BaseException")
+        if is_bare or is_wide:
+            yield after.offset
+        if each.opname == "CHECK_EXC_MATCH" and after.argval in discards:  # It follows another clause.
+            yield after.argval
 
 
 def _list_raises(instructions: list[Instruction], starts: list[int]) -> frozenset[int]:
@@ -99,6 +114,12 @@ def _disassemble(code: CodeType) -> list[Instruction]:
 
 def _follow_paths(instructions: list[Instruction], start: int, goals: Container[int]) -> set[int]:
     """Return the `goals` at which the paths after the offset `start` end, or none if a path leaves the block first."""
+    ends = _find_ends(instructions, start, goals)
+    return set() if _OUTSIDE in ends else ends
+
+
+def _find_ends(instructions: list[Instruction], start: int, goals: Container[int]) -> set[int]:
+    """Return the `goals` at which the paths after the offset `start` end, and `_OUTSIDE` if a path leaves the block."""
     indexes = {each.offset: index for index, each in enumerate(instructions)}
     pending = [sum(each.offset <= start for each in instructions)]
     seen: set[int] = set()
@@ -111,7 +132,8 @@ def _follow_paths(instructions: list[Instruction], start: int, goals: Container[
             reached.add(instructions[index].offset)
             continue
         if index == len(instructions) or (name := instructions[index].opname) in _LEAVES:
-            return set()
+            reached.add(_OUTSIDE)
+            continue
         if "JUMP" in name or name in ("FOR_ITER", "SEND"):
             pending.append(indexes[instructions[index].argval])
         if not name.startswith("JUMP") or "_IF_" in name:

@@ -12,7 +12,8 @@ The rule is that the exception is the error whenever it is reported, and that a 
    Only the first call is reported, so a search does not find the error by the ids in later calls.
 3. A line whose handler goes on to raise is held for two seconds. If the exception or its wrapper is reported in that
    time, the line is withdrawn. Otherwise the line is the error (`reraise`, `queue`).
-4. Any other line is an error of its own, which is named after its format string and its function (`log_call`).
+4. A line of a handler that catches everything and goes on reports the caught exception (`caught`).
+5. Any other line is an error of its own, which is named after its format string and its function (`log_call`).
 
 A printed traceback is treated like a call that shows its exception.
 """
@@ -31,6 +32,7 @@ from aggregator.client.capture import find_caller, is_library, read_message
 from aggregator.client.hosts.variables import read_locals
 from aggregator.client.ignored import is_callers_mistake, is_listed, is_stop
 from aggregator.client.log_call import LogCall
+from aggregator.client.logged.caught import find_caught_bug
 from aggregator.client.look_ahead import shows_exception_next
 from aggregator.client.marks import (
     expect_raise,
@@ -164,7 +166,7 @@ class LoggedErrors:
                 self._add_sentence(current, call.text)
                 return
             is_ahead = not is_stop(current) and shows_exception_next(writer or caller)
-            exception = current if is_ahead else None
+            exception = current if is_ahead else find_caught_bug(caller, is_quoted=told is not None)
         options: dict[str, Any] = {
             "handled": not is_library(caller.f_code.co_filename),
             "extra": call.extra,

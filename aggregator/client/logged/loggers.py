@@ -44,6 +44,12 @@ SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
 # uvicorn logs these right after the exception that has caused them.
 UVICORN_SUMMARIES = ("Application startup failed. Exiting.", "Application shutdown failed. Exiting.")
 SUMMARY_SECONDS = 10.0
+# Temporal logs the exception of a failed activity or workflow only as a warning, which begins with these words.
+# The logger's name is not enough, because an activity writes its own warnings to `temporalio.activity`, too.
+_FAILURE_WARNINGS = {
+    "temporalio.activity": "Completing activity as failed",
+    "temporalio.worker._workflow_instance": "Failed activation on workflow",
+}
 # Each method of structlog's own loggers writes lines of this level.
 _STRUCTLOG_LEVELS = {
     **dict.fromkeys(("info", "msg", "log"), "INFO"),
@@ -111,7 +117,9 @@ class Loggers:
                     self._keep_structlog_line(call, rendered, line.level, line.logger)
             else:
                 self._log.append(line, find_exception(record.exc_info, line.text))
-            if record.levelno < logging.ERROR or self._is_noise(record, line.text):
+            if record.levelno < logging.ERROR and not (record.exc_info and _is_failure_warning(record)):
+                return None
+            if self._is_noise(record, line.text):
                 return None
             return self._errors.begin(_read_record(record, line.text))
         except Exception:  # The program must be able to log.
@@ -247,10 +255,18 @@ def _read_loguru_record(record: Any, call: dict[str, Any]) -> LogCall:
     return LogCall(record["message"], template, record["exception"], arguments, extra)
 
 
+def _is_failure_warning(record: logging.LogRecord) -> bool:
+    start = _FAILURE_WARNINGS.get(record.name)
+    # Temporal logs a failure that the program has declared benign with the same words, at the level DEBUG.
+    return start is not None and record.levelno == logging.WARNING and str(record.msg).startswith(start)
+
+
 def _is_repeated(record: logging.LogRecord) -> bool:
     """Whether another record or another process reports this error."""
     if record.process not in (None, os.getpid()) or record.name in REPEATED:
         return True
+    if "dagster_event" in vars(record):  # Dagster sums up a run after it has logged each failed step.
+        return " failed. Steps failed: " in str(record.msg)
     if record.name == "vllm.entrypoints.launcher":
         return "is already dead" in str(record.msg)
     return record.name == "django.request" and not record.exc_info  # the program answers 500 on purpose

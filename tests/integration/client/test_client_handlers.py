@@ -118,7 +118,7 @@ def test_logged_text_brings_its_exception_if_the_wrapper_would_hide_it(
 @pytest.mark.parametrize(
     ("outer", "expected"),
     [
-        ("log.error(f'no {sys.exception()}')", {"no 'grams'": 2}),
+        ("log.error(f'no {sys.exception()}')", BUG),
         ("traceback.print_exc()", BUG),
         ("log.error('the job failed')", {"rolled back": 2, "the job failed": 2}),
     ],
@@ -126,6 +126,13 @@ def test_logged_text_brings_its_exception_if_the_wrapper_would_hide_it(
 def test_sentence_before_a_raise_never_hides_what_an_outer_handler_logs(tmp_path, outer, expected):
     program = HELPERS + in_handler("log.error('rolled back'); raise", outer=outer)
     assert count(report(tmp_path, program)) == expected
+
+
+@pytest.mark.long
+def test_line_of_a_narrow_outer_handler_replaces_the_sentence_before_a_raise(tmp_path):
+    program = in_handler("log.error('rolled back'); raise", outer="log.error(f'no {sys.exception()}')")
+    program = program.replace("except Exception:", "except KeyError:")
+    assert count(report(tmp_path, HELPERS + program)) == {"no 'grams'": 2}
 
 
 @pytest.mark.long

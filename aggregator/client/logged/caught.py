@@ -1,0 +1,72 @@
+"""Finds the caught exception behind an error line that has no stack trace.
+
+A handler that catches everything logs all the bugs below it with one statement. If the line were the error, those bugs
+would share one issue, and the issue would not say where they are. So the exception is the error in two cases:
+
+- The program logs the exception's text in `except Exception`, as in `log.error(f"job {id} failed: {error}")`.
+- A dependency logs any error while it handles an exception that came out of the program's code. For example, Dagster
+  logs only `Execution of step "load" failed.`
+
+A narrow handler of the program, such as `except ValueError`, expects its failure, so its line stays the error.
+"""
+
+from __future__ import annotations
+
+import sys
+from itertools import takewhile
+from traceback import walk_stack, walk_tb
+
+from aggregator.client.capture import follow_chain, is_library, is_program_frame, members_of
+from aggregator.client.ignored import is_stop
+from aggregator.client.look_ahead import catches_everything, list_raises_after
+from aggregator.client.reraise import is_raised_again, watch_exit
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import FrameType
+
+
+def find_caught_bug(caller: FrameType, is_quoted: bool) -> BaseException | None:
+    """Return the exception that is the error of a log call, or None if the other rules of `errors` decide.
+
+    `caller` makes the call. `is_quoted` says whether the line has the type or the message of the handled exception.
+    """
+    exception = sys.exception()
+    if not isinstance(exception, Exception) or exception.__traceback__ is None or is_stop(exception):
+        return None
+    handler = exception.__traceback__.tb_frame
+    if is_library(handler.f_code.co_filename):
+        bug = _find_program_failure(exception) if _logs_for_handler(caller, handler) else None
+    else:
+        bug = exception if is_quoted and catches_everything(handler.f_code, handler.f_lasti) else None
+    if bug is None or (is_quoted and is_raised_again(exception)):
+        return None
+    # Before a `raise`, `errors` holds such a line, so that an outer handler can replace it with a longer stack trace.
+    is_held = (is_quoted or caller is handler) and list_raises_after(handler.f_code, handler.f_lasti)
+    return None if is_held and not watch_exit(exception) else bug
+
+
+def _logs_for_handler(caller: FrameType, handler: FrameType) -> bool:
+    """Whether the dependency that has caught the exception also writes the line.
+
+    A web framework may call the program's error page, which sends a mail. If that mail fails, it is another error.
+    """
+    between = takewhile(lambda each: each is not handler, (frame for frame, _ in walk_stack(caller)))
+    return _name_package(caller) == _name_package(handler) and not any(map(is_program_frame, between))
+
+
+def _name_package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
+def _find_program_failure(caught: BaseException) -> BaseException | None:
+    """Return the exception that has left the program's code. The dependency may have wrapped it with `from`."""
+    failure = caught
+    for exception, link, _ in follow_chain(caught):
+        if link == "context":
+            break
+        if not members_of(failure):  # A group is reported as a whole, so that no member is lost.
+            failure = exception
+        if any(is_program_frame(frame) for frame, _ in walk_tb(exception.__traceback__)):
+            return failure
+    return None

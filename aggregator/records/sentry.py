@@ -36,6 +36,7 @@ from aggregator.records.fields import (
     drop_empty,
     tags_of,
 )
+from aggregator.records.generated_code import is_compiled_or_generated
 from aggregator.records.public import PUBLIC_FIELDS
 from aggregator.records.record import (
     MESSAGE,
@@ -382,7 +383,7 @@ def _read_frame(frame: Map, is_python: bool, is_marked: bool) -> Frame:
 def _add_snippets(frames: list[Frame], sent: list[Map], most: int) -> None:
     """Only for the innermost frames of the program, because all of them would make a sample several times as large."""
     known = [at for at, each in enumerate(sent) if each.get("pre_context") or each.get("post_context")]
-    own = [at for at in known if frames[at].in_app is not False and not _LIBRARY.search(frames[at].file)]
+    own = [at for at in known if _is_own(frames[at])]
     for at in own[-most:] or known[-1:]:
         before = as_list(sent[at].get("pre_context"))[-limits.SNIPPET_LINES :]
         after = as_list(sent[at].get("post_context"))[: limits.SNIPPET_LINES]
@@ -392,6 +393,12 @@ def _add_snippets(frames: list[Frame], sent: list[Map], most: int) -> None:
             snippet=tuple(line.rstrip() if isinstance(line, str) else "" for line in lines),
             snippet_start=frames[at].line - len(before),
         )
+
+
+def _is_own(frame: Frame) -> bool:
+    if frame.in_app is False or _LIBRARY.search(frame.file):
+        return False
+    return not is_compiled_or_generated(frame.file, frame.function)
 
 
 def _read_position(value: object) -> int:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_text, drop_empty
+from aggregator.records.generated_code import is_compiled_or_generated
 from aggregator.records.record import MESSAGE, ErrorRecord, Frame
 from aggregator.records.sentry_message import read_message
 from aggregator.redact import hide_queries
@@ -44,7 +45,8 @@ def read_evidence(event: Map, record: ErrorRecord) -> dict[str, Any]:
 def add_variables(frames: list[Frame], sent: list[Map], is_python: bool) -> None:
     """To the program's own functions. A program that was installed with pip has none, so then to the innermost."""
     functions = [at for at, each in enumerate(sent) if each.get("function") != "<module>"]
-    own = [at for at in functions if sent[at].get("in_app") is True]
+    marked = [at for at in functions if sent[at].get("in_app") is True]
+    own = [at for at in marked if not is_compiled_or_generated(frames[at].file, frames[at].function)]
     for at in own or functions[-INNERMOST:]:
         variables = islice(as_map(sent[at].get("vars")).items(), VARIABLES)
         used = frozenset(_WORD.findall(frames[at].source))

@@ -4,7 +4,7 @@ A signature contains the callers and masks the host. A cause does the opposite. 
 
 1. the host and port of a failed connection, whichever library or language reports it
 2. a full disk
-3. the type, masked message and function of the innermost exception
+3. the type, masked message and function of the innermost exception, unless a library's message is only a value
 
 The cause of a machine's fault is its kind, so five machines with a GPU fault form an outage.
 
@@ -22,7 +22,7 @@ from aggregator.output.disk_space import says_disk_is_full
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
-from aggregator.signature.frames import place_of
+from aggregator.signature.frames import APP, place_of
 from aggregator.signature.missing import find_missing, find_missing_in_database
 from aggregator.signature.s1 import (
     CI_FINGERPRINT,
@@ -84,6 +84,7 @@ _ADDRESSES = tuple(
         rf"mysql server on '{_HOST}'(?P<port>)",  # PyMySQL names no port
     )
 )
+_PLACEHOLDER = re.compile(r"\A<[a-z]{1,5}>\Z")
 _LOOPBACK = ("127.0.0.1", "::1")
 
 
@@ -168,7 +169,9 @@ def _hash_exception(record: ErrorRecord, index: int) -> str:
     exception = record.exceptions[index]
     if not exception.frames or find_missing(exception.type, record.message_of(index), exception.frames):
         return ""
-    place = place_of(exception.frames[-1])
-    parts = [type_of(exception), template_of(record, index), place.module, place.function]
-    parts += [status for _, status in describe_status(record, index)]
-    return digest(parts, HASH_BYTES)
+    place, template = place_of(exception.frames[-1], record), template_of(record, index)
+    statuses = [status for _, status in describe_status(record, index)]
+    # Every failed lookup in pandas is `KeyError: <q>` in one function, so unrelated bugs would form an outage.
+    if place.rank != APP and _PLACEHOLDER.match(template) and not statuses:
+        return ""
+    return digest([type_of(exception), template, place.module, place.function, *statuses], HASH_BYTES)

@@ -19,12 +19,10 @@ from functools import lru_cache
 
 import msgspec
 
+from aggregator.records.generated_code import STRING_FILE, is_compiled_or_generated
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.generated import (
-    STRING_FILE,
     find_bundle_hash,
-    is_cython,
-    is_generated_file,
     is_jvm_library,
     raises_for_runtime,
     without_numbers,
@@ -127,6 +125,9 @@ _AROUND = frozenset(
 )
 _MIDDLEWARE = re.compile(r"[mM]iddlewares?(?:\.|$)")
 _INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")  # they have no frame from Python 3.12 on
+_TEMPLATE_FUNCTIONS = ("top-level template code", "block '", 'block "')
+_TEMPLATE_FILES = (".html", ".htm", ".xml", ".txt", ".j2", ".jinja", ".jinja2")
+_MADE_UP = re.compile(r"\Atmp\w{8}|[0-9a-f\-]{12,}+|\d{4,}+")  # `404.html` keeps its number.
 _READ = 512  # characters of a long name; of a file the last ones
 
 
@@ -170,7 +171,13 @@ def _begins_in_string(record: ErrorRecord) -> bool:
 def _make_place(module: str, file: str, function: str, in_app: bool | None) -> Place:
     file = file.replace("\\", "/")
     rank = _rank(module, file, function, in_app)
+    if rank != APP and not file.startswith("<") and is_compiled_or_generated(file, function):
+        # A printed traceback names no module, and it must get the same name as the library's record.
+        return Place(rank, "", function)
     if not file.endswith(".py"):
+        if _is_template(module, file, function):
+            # The directory does not count, because each deploy may have its own.
+            return Place(rank, "", _MADE_UP.sub("<n>", file.rpartition("/")[2]))
         if (proxied := without_proxy(module)) != module:
             module, rank = proxied, min(rank, LIBRARY)
         if hash := find_bundle_hash(file):  # the name of a file loses a long number anyway
@@ -181,6 +188,23 @@ def _make_place(module: str, file: str, function: str, in_app: bool | None) -> P
     is_middleware = "iddleware" in name and bool(_MIDDLEWARE.search(name))
     around = rank == APP and (is_middleware or function.rpartition(".")[2] in _AROUND)
     return Place(rank, module, function, around, file.endswith(COMPILED) and module.endswith(COMPILED))
+
+
+def _is_template(module: str, file: str, function: str) -> bool:
+    """Whether the frame is in a template file of Jinja2.
+
+    Jinja2 gives the template's path as its module. The library calls all its functions `<module>`, but SDKs and printed
+    tracebacks have `top-level template code`, `block 'body'`, or `template` for a macro.
+    """
+    if file.startswith("<"):
+        return False
+    if function.startswith(_TEMPLATE_FUNCTIONS):
+        return True
+    name = file.rpartition("/")[2]
+    is_named_by_path = module.replace("\\", "/").endswith(f"/{name}") or (module == name and "." in name)
+    if function == "template":
+        return is_named_by_path or name.endswith(_TEMPLATE_FILES)
+    return function == "<module>" and is_named_by_path
 
 
 def _rank(module: str, file: str, function: str, in_app: bool | None) -> int:
@@ -202,10 +226,10 @@ def _rank_by_file(file: str, module: str, function: str) -> int:
         return FRAMEWORK if package.lower() in FRAMEWORKS else LIBRARY
     if _is_interpreter(file.lower()) or module.startswith("aggregator.client") or module == "aggregator":
         return INTERPRETER
-    if is_generated_file(file):
-        return LIBRARY
-    if is_cython(file, function):
-        return FRAMEWORK if function.partition(".")[0] in FRAMEWORKS else LIBRARY
+    if is_compiled_or_generated(file, function):
+        # A printed traceback names no module, but Cython writes it before the function.
+        is_framework = not file.startswith("<") and (module or function).partition(".")[0] in FRAMEWORKS
+        return FRAMEWORK if is_framework else LIBRARY
     return INTERPRETER if function == "<module>" and _STUB.search(file) else APP
 
 

@@ -24,14 +24,6 @@ _NUMBERED = re.compile(
 )
 _DIGIT = re.compile(r"\d")
 
-STRING_FILE = "<string>"  # Python gives this name to the code of `exec`, and of `python -c`.
-# Libraries make up file names such as `<attrs generated init>` and `<decorator-gen-7>`, or name an object's address.
-_GENERATED_FILE = re.compile(
-    r"<(?:string>\Z|\w{1,40}+[ \-](?:generated|gen\b)|lambdifygenerated|template|.{1,400} at 0x)"
-)
-_CYTHON_FILES = (".pyx", ".pxi", ".pxd", "stringsource", "<stringsource>")
-_CYTHON_FUNCTION = re.compile(r"(?:init (?=\w++\.)|(?=\w++\.\w++\.))([a-z_]\w*+)")
-
 _SCRIPT = re.compile(r"\A(.{1,200}?)(?:\.(?:chunk|bundle|min|esm|entry))?\.[cm]?js\Z")
 _HASH = re.compile(r"(?:\A|(?<=[.\-_]))(?:[0-9a-f]{6,64}|[\w\-]{8}|[A-Za-z0-9]{9,22})\Z")
 _HEX = re.compile(r"\A(?:[0-9a-f]{8,64}|(?=[a-f]{0,6}\d)[0-9a-f]{6,7})\Z")
@@ -106,23 +98,6 @@ def find_bundle_hash(file: str) -> str:
     is_random = not hash[1:].islower() or _UNSPEAKABLE.search(hash)
     is_usual = is_built and len(hash) == 8 and (script[1] == f"index-{hash}" or is_random)
     return hash if is_usual or not _CHOSEN.match(hash) else ""
-
-
-def is_generated_file(file: str) -> bool:
-    """Return whether a Python library has made up this file name for code that it generated."""
-    return bool(_GENERATED_FILE.match(file))
-
-
-def is_cython(file: str, function: str) -> bool:
-    """Return whether Cython has compiled this frame. Its path is that of the build, so it has no `site-packages`.
-
-    Cython also compiles `.py` files. It then writes the package and the module before the function, which Python never
-    does: `gevent._gevent_cgreenlet.Greenlet.run` in `src/gevent/greenlet.py`.
-    """
-    if not file.endswith(".py"):
-        return file.endswith(_CYTHON_FILES)
-    package = _CYTHON_FUNCTION.match(function)
-    return bool(package) and f"/{package[1]}/" in f"/{file}"
 
 
 def is_jvm_library(module: str, file: str) -> bool:

@@ -13,7 +13,9 @@ from itertools import groupby
 from typing import NamedTuple
 
 from aggregator.signature.dumps import fold_dumps
+from aggregator.signature.random_ids import with_ordinary_ids
 from aggregator.signature.request_fields import with_ordinary_fields
+from aggregator.signature.validation import keep_first_complaint
 from aggregator.signature.values import N, Q, compile_values, replace_identifier
 
 # ruff: noqa: E501 - an expression reads better on one line than in pieces
@@ -167,6 +169,8 @@ _BEFORE = (
     *("function ",),
     # databases
     *("column ", "relation ", "constraint ", "for key "),
+    # validation
+    *("required field ", "required field: ", "Required field "),
 )
 # Words after a name.
 _AFTER = (
@@ -249,18 +253,19 @@ def find_values(text: str, with_quotes: bool = True) -> list[Value]:
     pattern, rules = compile_values(with_quotes)
     name_end = -1  # of the last quoted name
     values: list[Value] = []
-    for match in pattern.finditer(text):
+    for match in pattern.finditer(with_ordinary_ids(text)):
         group = match.lastgroup or ""
         if group not in rules:
             continue
         rule, stands = rules[group]
-        (start, end), found = match.span(), match[0]
+        start, end = match.span()
+        found = text[start:end]
         if rule == "quoted" and _is_name(text, start, end, name_end):
             stands, name_end = found, end
         elif rule == "url":
             stands += found[len(found.rstrip(".,;:!?)]")) :]
         elif not stands:
-            stands = replace_identifier(found)
+            stands = replace_identifier(match[0])
         values.append(Value(rule, start, end, found, stands))
     return values
 
@@ -278,7 +283,7 @@ def _is_name(text: str, start: int, end: int, name_end: int) -> bool:
 
 def _prepare(message: str) -> str:
     """The beginning of `message` on one line, in the common wording."""
-    text = with_ordinary_fields(" ".join(message[:READ].split()))
+    text = with_ordinary_fields(" ".join(keep_first_complaint(message[:READ]).split()))
     for literal, pattern, replacement in _WORDINGS:
         if literal in text:
             text = pattern.sub(replacement, text)

@@ -41,8 +41,10 @@ from aggregator.signature.handlers import find_link, is_translated_input
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.missing import Missing, find_missing, find_missing_in_database
 from aggregator.signature.source import has_format, replace_words
+from aggregator.signature.structures import find_words
 from aggregator.signature.title import make_title, name_file, name_place
 from aggregator.signature.top_level import without_top_level
+from aggregator.signature.validation import has_no_words
 from aggregator.signature.wrappers import (
     find_telling,
     unwrap_celery,
@@ -272,7 +274,7 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
     # all members failed in one place, which says more than the place that waited for them
     if len(places) == 1:
         inner = places.pop()
-        place = inner if inner.function else place
+        place = inner if inner.function and inner.rank >= place.rank else place
     frames = record.exceptions[root].frames if path else ()
     for index in reversed(chain.causes):
         exception = record.exceptions[index]
@@ -445,7 +447,11 @@ def _names_key(exception: ExceptionInfo, message: str) -> bool:
 
 @lru_cache(maxsize=1_024)
 def _make_template(message: str) -> str:
-    return make_template(_redact(message)).encode(errors="replace").decode()
+    redacted = _redact(message)
+    template = make_template(redacted)
+    if has_no_words(template) and (words := find_words(redacted)):
+        template = make_template(words)
+    return template.encode(errors="replace").decode()
 
 
 _redact = lru_cache(maxsize=64)(

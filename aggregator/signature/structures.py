@@ -27,6 +27,7 @@ _ITEM = re.compile(rf"\A\[\s{{0,40}}+(?:ErrorDetail\(string=)?{_STRING}")
 _FIELD = re.compile(
     r"\b(?:path|loc|field|property|param|instancePath)[\"']?: ?(?:[\[(]([^\])]{0,200}+)|[\"']([\w./]{1,64}+)[\"'])"
 )
+_LIST_FIELD = re.compile(r"[\"'](\w{1,64}+)[\"']: \[?\{\Z")
 _NAME = re.compile(r"[A-Za-z_]\w{0,63}+")
 _SENTENCE = re.compile(r"\A\S{1,40}+ (?:\S{1,40}+ )?[a-z]|\A(?i:required|invalid|missing)\b")
 _COMPLAINT = re.compile(
@@ -50,7 +51,7 @@ def find_words(message: str) -> str:
 
 def _choose_text(structure: str) -> str:
     entries = list(_ENTRY.finditer(structure))
-    if said := [entry for entry in entries if entry["key"].lower() in _KEYS]:
+    if said := [entry for entry in entries if _has_text(entry)]:
         best = min(said, key=lambda entry: _KEYS.index(entry["key"].lower()))
         around = structure[: best.start()].rpartition("{")[2] + structure[best.end() :].partition("{")[0]
         text, found = best["text"], _FIELD.search(around)
@@ -61,5 +62,17 @@ def _choose_text(structure: str) -> str:
         return item["text"]
     for entry in entries:  # the errors of a form, by field
         if _SENTENCE.match(entry["text"]) and (entry["list"] or _COMPLAINT.search(entry["text"])):
-            return f"{entry['key']}: {entry['text']}"
+            return f"{_name_field(structure, entry)}: {entry['text']}"
     return ""
+
+
+def _has_text(entry: re.Match[str]) -> bool:
+    """In `{'title': ['Field may not be null.']}`, the key is the field of a form."""
+    key = entry["key"].lower()
+    return key in _KEYS and not (entry["list"] and key in ("title", "description"))
+
+
+def _name_field(structure: str, entry: re.Match[str]) -> str:
+    """The field of a list stands before the index of its item: `{'tags': {2: ['Not a valid string.']}}`."""
+    field = _LIST_FIELD.search(structure, 0, entry.start()) if entry["key"].isdigit() else None
+    return field[1] if field else entry["key"]

@@ -1,0 +1,71 @@
+"""This version renames errors in compiled libraries. A real node of 0.26.0 has named them before."""
+
+from contextlib import ExitStack
+
+import pytest
+
+from node.api.schemas.errors import ErrorFilter
+from tests.fleet.machines import Machine, let_file, wait_for
+from tests.refactorings import make_failure
+from tests.releases import unpack_release
+
+# The new name of each is the smaller one, which an older node takes for the canonical name.
+FUNCTIONS = {"open": "store_labels", "muted": "store_boxes", "declined": "store_masks"}
+
+
+def fail_in(role):
+    record = make_failure(
+        f"jobs.{FUNCTIONS[role]}: pack(row)", kind="TypeError", message=f"bad {role} value", count=3
+    )
+    compiled = {
+        "module": "msgpack._cmsgpack",
+        "function": "msgpack._cmsgpack.Packer.pack",
+        "file": "msgpack/_packer.pyx",
+    }
+    record["exceptions"][0]["frames"].append(compiled)
+    return record
+
+
+@pytest.mark.long
+def test_machine_that_joins_an_older_fleet_causes_no_second_issue(shop, tmp_path):
+    def list_rows(machine):
+        return machine.control.search(ErrorFilter()).rows
+
+    def file_issues(machine):
+        machine.run("bundle", "--now")
+        return sorted((each["number"], each["state"]) for each in shop.issues())
+
+    with ExitStack() as stack:
+        old, new = (Machine(tmp_path / name, stack) for name in ("old", "new"))
+        let_file(old, shop)
+        old.environment["PYTHONPATH"] = str(unpack_release("191ed9f2"))
+        old.found()
+        old.report_now(list(map(fail_in, FUNCTIONS)))
+        names = {
+            role: row.signature for row in list_rows(old) for role in FUNCTIONS if role in row.title
+        }
+        old.run("mute", names["muted"])
+        wait_for(lambda: len(file_issues(old)) == 2)
+        (declined,) = (each["number"] for each in shop.issues() if "declined" in each["title"])
+        shop.act("close", declined, state_reason="not_planned")
+        wait_for(lambda: file_issues(old) and any(row.closed for row in list_rows(old)))
+        before = file_issues(old)
+
+        new.join(old.invite()).start()
+        new.report_now(list(map(fail_in, FUNCTIONS)))
+        old.report_now(list(map(fail_in, FUNCTIONS)))
+        wait_for(lambda: [row.count for row in list_rows(new)] == [9, 9, 9])
+        wait_for(
+            lambda: (len(list_rows(old)), sum(row.count for row in old.control.errors())) == (3, 27)
+        )
+        assert {row.signature for row in list_rows(new)} == set(names.values())
+        assert all("jobs.store_" in row.title for row in list_rows(new))
+        assert all(old.control.show(name).group < name for name in names.values())
+        assert file_issues(old) == before
+
+        old.stop()
+        del old.environment["PYTHONPATH"]
+        old.start()
+        old.wait_linked(new)
+        old.report_now(list(map(fail_in, FUNCTIONS)))
+        assert file_issues(old) == before

@@ -21,11 +21,11 @@ _PARSER_REASON = re.compile(
 _LISTED = re.compile(
     r"(?:(?<=validation error:\n  )|(?<=validation errors:\n  )|\A\[)"
     r"\{'type': '(?P<kind>[\w.\-]{1,100}+)', 'loc': \((?P<field>[^()\n]{0,400}+)\), "
-    r"""'msg': (?P<quote>['"])(?P<words>[^\n]{0,400}?)(?P=quote)(?:, '|\})[^\n]*+(?:\n  \{[^\n]*+)*+"""
+    r"""'msg': (?P<quote>['"])(?P<words>[^\n]{0,400}?)(?P=quote)(?:, '|\})[^\n]*+(?>(?:\n  \{[^\n]*+)*)"""
 )
 # The end of a long map may be cut off within a quotation. Django REST framework wraps each complaint in `ErrorDetail`.
 _NO_WORDS = re.compile(
-    r"""\A(?:<q>|[\[{](?:<[a-z]{1,5}>|ErrorDetail|string=|code=|[^\w'"])*+(?:['"].*+)?)\Z"""
+    r"""\A(?:<q>|[\[{](?>(?:<[a-z]{1,5}>|ErrorDetail|string=|code=|[^\w'"])*)(?:['"].*+)?)\Z"""
 )
 
 

@@ -5,7 +5,15 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aggregator.counts.tally import clip
 from aggregator.patterns.book import PatternBook, would_end_rule
-from aggregator.patterns.free_text import FLOOD, make_open, make_open_text, make_open_title, match_open
+from aggregator.patterns.free_text import (
+    FEW,
+    FLOOD,
+    make_early_text,
+    make_open,
+    make_open_text,
+    make_open_title,
+    match_open,
+)
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.statement import Statement
 from aggregator.patterns.words import OPEN_END
@@ -32,8 +40,13 @@ def learn(
 
     An open pattern keeps the beginning that most errors share, so the statement itself may not be among its members.
     """
-    if not statement.is_learnable or index.count(statement.scope) < ERRORS or not is_free(statement):
+    if not statement.is_learnable or index.count(statement.scope) < FEW or not is_free(statement):
         return None
+    same_beginning = index.find_same_beginning(statement)
+    if statement.early_key:
+        same_key = [each for each in same_beginning if each.early_key == statement.early_key]
+        if learned := _learn_free_text(same_key, FEW, is_free, now, rules):
+            return learned
     for text, alike in index.find_alike(statement, ERRORS):
         if _is_too_long(statement.type, text):
             continue
@@ -55,19 +68,27 @@ def learn(
                 int(now),
             )
             return pattern, list(members.values())
-    return _learn_free_text(index.find_same_beginning(statement), is_free, now, rules)
+    return _learn_free_text(same_beginning, FLOOD, is_free, now, rules)
 
 
 def _learn_free_text(
-    alike: Sequence[Statement], is_free: Callable[[Statement], bool], now: float, rules: Sequence[Rule]
+    alike: Sequence[Statement],
+    least: int,
+    is_free: Callable[[Statement], bool],
+    now: float,
+    rules: Sequence[Rule],
 ) -> tuple[Pattern, list[Statement]] | None:
-    if len(alike) < FLOOD or len(free := list(filter(is_free, alike))) < FLOOD:
+    if len(alike) < least or len(free := list(filter(is_free, alike))) < least:
         return None
-    title = make_open_title([each.title for each in free[:FLOOD]])
+    title = make_open_title([each.title for each in free[:least]])
     free = [each for each in free if not would_end_rule(rules, each, title)]
-    if len(free) < FLOOD:
+    if len(free) < least:
         return None
-    first, text = free[0], make_open_text([each.message for each in free[:FLOOD]])
+    first, messages = free[0], [each.message for each in free[:least]]
+    if least == FEW:
+        text = make_early_text(messages, [each.title for each in free[:least]])
+    else:
+        text = make_open_text(messages)
     # Errors whose messages are equal as far as a statement has them quote no free text.
     if OPEN_END not in text or _is_too_long(first.type, text):
         return None

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from aggregator.patterns.wording import make_early_key
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.redact import redact_output
@@ -30,6 +31,8 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
     # The message has arguments of a dependency's log call, or the type has a secret. Issues show patterns, so no
     # pattern may quote such an error.
     is_private: bool = False
+    # Five errors with the same key may teach a pattern. It is empty unless a dependency has worded the message.
+    early_key: str = ""
 
     @property
     def scope(self) -> Scope:
@@ -52,6 +55,7 @@ def make_statement(
     messages = [text for label, text in described.lines if label == "message"]
     rest = [f"{label} {text}" for label, text in described.lines if label != "message"]
     former = [line for line in rest if not line.startswith("status ")]
+    message = "\n".join(messages)[:MESSAGE_CHARS].replace("*", ASTERISK)
     has_secret_type = redact_output(record.type_name) != record.type_name
     return Statement(
         signature=signed.name,
@@ -60,8 +64,9 @@ def make_statement(
         service=service,
         type=record.type_name if " " in record.type_name else bare_name(record.type_name),
         frames=digest(rest, FRAMES_BYTES),
-        message="\n".join(messages)[:MESSAGE_CHARS].replace("*", ASTERISK),
+        message=message,
         is_fixed=bool(described.missing) or any(map(str.strip, record.fingerprint)),
         former_frames="" if former == rest else digest(former, FRAMES_BYTES),
         is_private=has_secret_type or outline_message(record) != record.message,
+        early_key=make_early_key(record, message, signed.title),
     )

@@ -30,6 +30,8 @@ _EXCEPTION = re.compile(
 _BEFORE_REASON = re.compile(
     r"(?:(?i:(?<![a-z])(?:reason|error|code|status))|(?<=[a-z])(?:Reason|Code|Status))[ :=(\[]{1,4}\Z"
 )
+# A single word in parentheses is a code, as in `An error occurred (Throttling)`. So is the word after `reason=`.
+_MARKED_CODE = re.compile(r"(?:(?<=\s)\((?=\w++\))|(?i:\b(?:reason|status)[:=] ?))(\w++)")
 _PLACEHOLDER = re.compile(r"<[a-z]{1,8}>")
 _PLURAL_END = re.compile(r"(?<=[a-z]{3})s\b")
 _VALUE_IN_TITLE = re.compile(r"<n>|<id>|(?<!\w)…")
@@ -45,6 +47,12 @@ class BadPattern(ValueError):
 def is_value(word: str) -> bool:
     """Codes and the names of exceptions say what went wrong, so they tell errors apart."""
     return Q not in word and not _PLACEHOLDER.sub("", word).isupper() and not _EXCEPTION.search(word)
+
+
+def find_codes(message: str) -> set[str]:
+    """The words that say what went wrong, such as `NOT_FOUND` and `AccessDenied`."""
+    words = {word for word in _WORD.findall(message) if "<" not in word and not is_value(word)}
+    return words.union(_MARKED_CODE.findall(message))
 
 
 def find_word_ends(line: str) -> Iterator[int]:

@@ -25,6 +25,7 @@ from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, deliver, pack
 from node.patterns.service import DOUBT, PatternService
 from node.store.database import StoreError, Trouble
+from tests.dependency_errors import DAYS, parse_day, record_error
 from tests.free_text import make_phrases
 from tests.integration.counted import Counted
 from tests.integration.view import FixedClock
@@ -336,6 +337,19 @@ async def test_free_text_is_one_error_until_its_pattern_is_split():
     await node.order(split_groups(node.shared, node.pattern))
     await node.report(PHRASES[55:110], FREE)
     assert node.rows() == [5] + [1] * 105
+
+
+@pytest.mark.parametrize("learns", [True, False])
+async def test_five_errors_of_a_dependency_are_one_error_until_the_pattern_is_split(learns):
+    """Without `learns`, the node sees only the stored samples, as it does of the errors of a light node."""
+    node = await Node().start(learns)
+    await node.send(record_error(parse_day, each) for each in DAYS[:5])
+    await node.patterns.catch_up()
+    assert node.rows() == [5]
+    await node.order(split_groups(node.shared, node.pattern))
+    await node.send(record_error(parse_day, each) for each in PHRASES[:10])
+    await node.patterns.catch_up()
+    assert node.rows() == [1] * 15
 
 
 @pytest.mark.long

@@ -10,15 +10,14 @@ Only Python's stack traces are judged. In other languages, a library's helper of
 import re
 
 from aggregator.patterns.words import find_codes
-from aggregator.records.record import ErrorRecord, ExceptionInfo, bare_name
+from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.signature.frames import APP, place_of
 from aggregator.signature.s1 import digest, find_chain, has_exception, template_of
 from aggregator.signature.wrappers import with_worker_frames
 
 KEY_BYTES = 8
-LITERAL_CHARS = (
-    12  # If a source line quotes this much of a message's beginning, that line has worded it.
-)
+# If a source line quotes this much of a message's beginning, that line has worded it.
+LITERAL_CHARS = 12
 
 _PYTHON_FILES = (".py", ".pyx", ".pxi")
 _OWN_STATEMENT = re.compile(r"\b(?:raise|assert)\b")
@@ -50,16 +49,17 @@ def _is_from_dependency(record: ErrorRecord, index: int) -> bool:
     exception = record.exceptions[index]
     if not any(frame.file.endswith(_PYTHON_FILES) for frame in exception.frames):
         return False
-    if exception.type == "AssertionError" or _is_quoted_by_program(exception, record.message_of(index)):
+    if exception.type == "AssertionError" or _is_quoted_by_program(record, index):
         return False
     last = exception.frames[-1]
     # A built-in function adds no frame, so the program's line must show that it has not raised the error itself.
-    return place_of(last).rank != APP or bool(last.source and not _OWN_STATEMENT.search(last.source))
+    is_own = place_of(last, record).rank == APP
+    return not is_own or bool(last.source and not _OWN_STATEMENT.search(last.source))
 
 
-def _is_quoted_by_program(exception: ExceptionInfo, message: str) -> bool:
+def _is_quoted_by_program(record: ErrorRecord, index: int) -> bool:
     """Whether a library has raised the program's text, as in `context.fail(f"Cannot place the order: {reason}")`."""
-    start = message[:LITERAL_CHARS]
+    start, frames = record.message_of(index)[:LITERAL_CHARS], record.exceptions[index].frames
     return bool(start) and any(
-        start in frame.source and place_of(frame).rank == APP for frame in exception.frames
+        start in frame.source and place_of(frame, record).rank == APP for frame in frames
     )

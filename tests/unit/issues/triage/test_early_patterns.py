@@ -134,6 +134,16 @@ def test_fields_and_codes_stay_apart(kind, message, values):
     assert learn_early(raise_in_library(message.format(each), kind) for each in values) is None
 
 
+def test_message_of_a_program_in_python_c_teaches_nothing():
+    def record(reason):
+        frames = [Frame("<module>", "__main__", "<string>"), Frame("place", "shop", "/srv/shop.py")]
+        frames.append(Frame("check", "__main__", "<string>"))
+        exception = ExceptionInfo("ValueError", frames=frames)
+        return ErrorRecord(message=f"Cannot place the order: {reason}", exceptions=[exception])
+
+    assert learn_early(map(record, REASONS)) is None
+
+
 def test_only_python_is_judged():
     messages = [f"Unknown string format: {each}" for each in DAYS]
     assert learn_early(map(raise_in_library, messages))

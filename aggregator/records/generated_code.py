@@ -24,9 +24,8 @@ def is_compiled_or_generated(file: str, function: str) -> bool:
     """
     if not file.endswith(".py"):
         return file.endswith(_CYTHON_FILES) or bool(_GENERATED_FILE.match(file))
-    if (
-        file.endswith("_cy.py") and "sqlalchemy" in file
-    ):  # A generator such as `iterrows` has no such prefix.
+    # A generator such as `iterrows` has no such prefix.
+    if file.endswith("_cy.py") and "sqlalchemy" in file:
         return True
     package = _PACKAGE.match(function)
     return package is not None and package[1] in file.replace("\\", "/").split("/")

@@ -27,9 +27,8 @@ class UpgradeLinker:
 
     def __init__(self, known: Knowledge, state: StateStore, wake: Callable[[], None]) -> None:
         self._known, self._state, self._wake = known, state, wake
-        self._renamed: dict[
-            str, str
-        ] = {}  # These are the new names by old group, until they are linked.
+        # These are the new names by old group, until they are linked.
+        self._renamed: dict[str, str] = {}
         self._new_names = set[str]()  # These are the values of `_renamed`.
         self._unchecked = set(list_doubtful_names(known.shared))  # Their links may need a correction.
         state.on_commit(self._on_commit)

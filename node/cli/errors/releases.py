@@ -21,7 +21,7 @@ from node.api.schemas.releases import (
     ServiceRelease,
 )
 from node.api.words import releases as words
-from node.api.words.links import EXPLANATION, describe_link, write_split_command
+from node.api.words.links import describe_link, explain_links, write_split_command
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
 from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
 from node.config import SetupError
@@ -273,7 +273,7 @@ def _format_service(found: ServiceRelease) -> list[str]:
 def _format_links(found: ServiceRelease) -> str:
     if not found.links:
         return ""
-    lines = [f"{paint('Renamed', BOLD)}: {EXPLANATION}"]
+    lines = [f"{paint('Renamed', BOLD)}: {explain_links(found.links)}"]
     for link in found.links[:SHOWN]:
         lines += [_fill(link.title)] if link.title else []
         lines += [f"  {safe(describe_link(link))}", f"  To undo this: {write_split_command(link)}"]

@@ -8,6 +8,7 @@ would share one issue, and the issue would not say where they are. So the except
   logs only `Execution of step "load" failed.`
 
 A narrow handler of the program, such as `except ValueError`, expects its failure, so its line stays the error.
+So does a line that names only the exception's type, because people write such lines to keep personal data out of logs.
 """
 
 from __future__ import annotations
@@ -16,7 +17,13 @@ import sys
 from itertools import takewhile
 from traceback import walk_stack, walk_tb
 
-from aggregator.client.capture import follow_chain, is_library, is_program_frame, members_of
+from aggregator.client.capture import (
+    follow_chain,
+    is_library,
+    is_program_frame,
+    members_of,
+    read_message,
+)
 from aggregator.client.ignored import is_stop
 from aggregator.client.look_ahead import catches_everything, list_raises_after
 from aggregator.client.reraise import is_raised_again, watch_exit
@@ -26,10 +33,10 @@ if TYPE_CHECKING:
     from types import FrameType
 
 
-def find_caught_bug(caller: FrameType, is_quoted: bool) -> BaseException | None:
+def find_caught_bug(caller: FrameType, text: str, is_quoted: bool) -> BaseException | None:
     """Return the exception that is the error of a log call, or None if the other rules of `errors` decide.
 
-    `caller` makes the call. `is_quoted` says whether the line has the type or the message of the handled exception.
+    `caller` logs `text`. `is_quoted` says whether the text has the type or the message of the handled exception.
     """
     exception = sys.exception()
     if not isinstance(exception, Exception) or exception.__traceback__ is None or is_stop(exception):
@@ -38,12 +45,21 @@ def find_caught_bug(caller: FrameType, is_quoted: bool) -> BaseException | None:
     if is_library(handler.f_code.co_filename):
         bug = _find_program_failure(exception) if _logs_for_handler(caller, handler) else None
     else:
-        bug = exception if is_quoted and catches_everything(handler.f_code, handler.f_lasti) else None
+        is_lost = _shows_message(text, exception) and catches_everything(handler.f_code, handler.f_lasti)
+        bug = exception if is_lost else None
     if bug is None or (is_quoted and is_raised_again(exception)):
         return None
     # Before a `raise`, `errors` holds such a line, so that an outer handler can replace it with a longer stack trace.
     is_held = (is_quoted or caller is handler) and list_raises_after(handler.f_code, handler.f_lasti)
     return None if is_held and not watch_exit(exception) else bug
+
+
+def _shows_message(text: str, exception: BaseException) -> bool:
+    """Whether `text` has the exception's `str` or `repr`."""
+    name, message = type(exception).__name__, read_message(exception)[:200]
+    if not message:  # For a `TimeoutError()`, `f"job failed: {error}"` ends after the space.
+        return name in text or text.endswith(" ")
+    return message in text or f"{name}(" in text
 
 
 def _logs_for_handler(caller: FrameType, handler: FrameType) -> bool:

@@ -166,7 +166,7 @@ class LoggedErrors:
                 self._add_sentence(current, call.text)
                 return
             is_ahead = not is_stop(current) and shows_exception_next(writer or caller)
-            exception = current if is_ahead else find_caught_bug(caller, is_quoted=told is not None)
+            exception = current if is_ahead else find_caught_bug(caller, call.text, told is not None)
         options: dict[str, Any] = {
             "handled": not is_library(caller.f_code.co_filename),
             "extra": call.extra,

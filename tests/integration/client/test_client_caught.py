@@ -10,6 +10,7 @@ HELPERS = """
 import contextlib, loguru, structlog
 def stop(): raise KeyboardInterrupt("grams")
 def time_out(): raise TimeoutError("grams")
+def give_up(): raise EOFError
 def tell(error): log.error(f"no {error}")
 def play(case, work):
     with aggregator.scope(case=case):
@@ -33,7 +34,12 @@ HANDLERS = {
     ("weigh", f"except Exception as error: {TELL}; raise"): BUG,
     ("weigh", f"except Exception as error:\n {TELL}\n if log: raise OSError() from error"): BUG,
     ("weigh", f"except Exception as error:\n try: int('')\n except ValueError: pass\n {TELL}"): BUG,
+    ("give_up", f"except Exception as error: {TELL}"): {"EOFError": 1},
+    ("give_up", "except Exception as error: log.error(type(error).__name__)"): {"EOFError": 1},
+    ("give_up", f"except Exception as error: {TELL}; raise"): {"EOFError": 1},
     # The rule does not apply to the remaining handlers.
+    ("give_up", "except Exception: log.error('left out')"): {"left out": 1},
+    ("weigh", "except Exception as error: log.error(f'a {type(error).__name__}')"): {"a KeyError": 1},
     ("weigh", f"except Exception as error: {TELL}; raise OSError() from error"): {"OSError": 1},
     ("weigh", f"except KeyError as error: {TELL}"): LINE,
     ("weigh", f"except (KeyError, OSError) as error: {TELL}\nexcept Exception: pass"): LINE,
@@ -83,13 +89,14 @@ def say_with_loguru(): loguru.logger.error("the step has failed")
 def load(): json.loads("")
 def generate(): eval("1 / 0")
 def sum_up(): log.error('Execution of run for "a" failed. Steps failed: []', extra={"dagster_event": 1})
+def skip(): log.error("Dependencies for step b failed: ['a']. Not executing.", extra={"dagster_meta": 1})
 """
 MAILER = "import logging\ndef send(): logging.error('no mail was sent')"
 SENTENCE = {"the step has failed": 1}
 STEPS = {
     "mill.run(weigh)": BUG,
     "mill.run(weigh, mill.say_with_loguru)": BUG,
-    "mill.run_wrapped(weigh); mill.sum_up()": BUG,
+    "mill.run_wrapped(weigh); mill.skip(); mill.sum_up()": BUG,
     "mill.run_wrapped(weigh, raises=True)": BUG,
     "mill.run_and_raise(weigh)": BUG,
     "mill.run_and_say(weigh)": BUG,

@@ -28,6 +28,7 @@ _FIELD = re.compile(
     r"\b(?:path|loc|field|property|param|instancePath)[\"']?: ?(?:[\[(]([^\])]{0,200}+)|[\"']([\w./]{1,64}+)[\"'])"
 )
 _LIST_FIELD = re.compile(r"[\"'](\w{1,64}+)[\"']: \[?\{\Z")
+_UNKNOWN = "Unknown field."
 _NAME = re.compile(r"[A-Za-z_]\w{0,63}+")
 _SENTENCE = re.compile(r"\A\S{1,40}+ (?:\S{1,40}+ )?[a-z]|\A(?i:required|invalid|missing)\b")
 _COMPLAINT = re.compile(
@@ -51,7 +52,7 @@ def find_words(message: str) -> str:
 
 def _choose_text(structure: str) -> str:
     entries = list(_ENTRY.finditer(structure))
-    if said := [entry for entry in entries if _has_text(entry)]:
+    if said := [entry for entry in entries if _has_text(entry, entries[0])]:
         best = min(said, key=lambda entry: _KEYS.index(entry["key"].lower()))
         around = structure[: best.start()].rpartition("{")[2] + structure[best.end() :].partition("{")[0]
         text, found = best["text"], _FIELD.search(around)
@@ -62,14 +63,17 @@ def _choose_text(structure: str) -> str:
         return item["text"]
     for entry in entries:  # the errors of a form, by field
         if _SENTENCE.match(entry["text"]) and (entry["list"] or _COMPLAINT.search(entry["text"])):
+            # marshmallow lists unknown fields in an order that differs in each process.
+            if entry["text"] == _UNKNOWN:
+                return f"{min(each['key'] for each in entries if each['text'] == _UNKNOWN)}: {_UNKNOWN}"
             return f"{_name_field(structure, entry)}: {entry['text']}"
     return ""
 
 
-def _has_text(entry: re.Match[str]) -> bool:
-    """In `{'title': ['Field may not be null.']}`, the key is the field of a form."""
-    key = entry["key"].lower()
-    return key in _KEYS and not (entry["list"] and key in ("title", "description"))
+def _has_text(entry: re.Match[str], first: re.Match[str]) -> bool:
+    """The keys of `{'title': ['Required.']}` and `{'age': ['Required.'], 'message': ['Required.']}` are fields."""
+    key, is_form = entry["key"].lower(), first["list"] and first["key"].lower() not in _KEYS
+    return key in _KEYS and not (entry["list"] and (is_form or key in ("title", "description")))
 
 
 def _name_field(structure: str, entry: re.Match[str]) -> str:

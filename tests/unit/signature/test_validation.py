@@ -61,10 +61,12 @@ ERRORS = [
     [
         "{'weight': ['Not a valid number.']}",
         "{'weight': ['Not a valid number.'], 'height': ['Field may not be null.']}",
+        "{'weight': ['Not a valid number.'], 'message': ['Not a valid string.']}",
         str({row: {"weight": ["Not a valid number."]} for row in range(3, 200)}),
     ],
     ["{'height': ['Not a valid number.']}"],
     ["{'title': ['Not a valid number.']}"],
+    [str({field: ["Unknown field."] for field in order}) for order in (("via", "ref"), ("ref", "via"))],
     ["{'description': ['Not a valid number.']}"],
     ["{'sizes': {0: ['Not a valid number.']}}", "{'sizes': {4: ['Not a valid number.']}}"],
     ["{'prices': {0: ['Not a valid number.']}}"],

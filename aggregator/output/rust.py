@@ -31,7 +31,12 @@ def is_echo(raised: Raised) -> bool:
     if raised.type != "panic":
         return False
     endings = ("Any { .. }", "a scoped thread panicked", "PoisonError { .. }")
-    return raised.message.endswith(endings) or "JoinError::Panic(" in raised.message
+    return raised.message.endswith(endings) or is_joined_panic(raised)
+
+
+def is_joined_panic(raised: Raised) -> bool:
+    """Whether a panic only says that a task of tokio has panicked."""
+    return raised.type == "panic" and "JoinError::Panic(" in raised.message
 
 
 def read_cause(lines: Sequence[str], start: int) -> tuple[str, int]:

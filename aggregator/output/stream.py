@@ -4,6 +4,7 @@ Nothing marks the end of an entry. So a finding is returned only when enough lin
 caller says that its lines are old enough.
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -11,6 +12,7 @@ from aggregator.output.entries import Gatherer, read_head
 from aggregator.output.finding import Finding as Finding
 from aggregator.output.kubelet import split_crash_loops
 from aggregator.output.launchers import describe_deepspeed_kill
+from aggregator.output.rust import is_joined_panic
 from aggregator.output.slurm_log import SlurmEndings
 from aggregator.output.supervisors import SupervisedFailures
 from aggregator.output.wrapped import RecentFailures, list_causes
@@ -22,6 +24,7 @@ OPEN_LINES = 120  # a finding this close to the end may still grow
 KEPT_LINES = 500  # a stack trace may have begun in them
 LOG_LINES = 20  # before a finding, that are returned with it
 FIRST_LINES = 1_000  # in which `has_understood` looks for any level
+PANICS = 64  # A `JoinError` is compared with this many earlier panics.
 HEAD_CHARS = 4_096  # An entry of the journal in JSON has its fields in any order.
 
 
@@ -47,6 +50,8 @@ class LogReader:
         self._head = ""
         self._chars = 0
         self._recent = RecentFailures()
+        # These are the programs of the latest panics that no `JoinError` has repeated yet.
+        self._panicked = deque[str](maxlen=PANICS)
         self._supervised = SupervisedFailures()
         self._slurm = SlurmEndings()
 
@@ -144,7 +149,16 @@ class LogReader:
 
     def _is_new(self, finding: Finding) -> bool:
         program = finding.source.replace("stdout", "stderr")
-        return not finding.trace or self._recent.add(list_causes(finding.trace.raised), program)
+        if not finding.trace:
+            return True
+        raised = finding.trace.raised
+        if is_joined_panic(raised):
+            if program in self._panicked:
+                self._panicked.remove(program)
+                return False
+        elif raised.type == "panic":
+            self._panicked.append(program)
+        return self._recent.add(list_causes(raised), program)
 
 
 def _join_outputs(found: list[_Found]) -> list[_Found]:

@@ -210,6 +210,14 @@ def test_the_panic_of_a_tokio_task_names_the_crash():
     assert sign_crash(cancelled.splitlines()).title.endswith("Cancelled(Id(<n>)) in main.rs:19")
 
 
+def test_a_log_with_the_panic_of_a_tokio_task_has_one_error():
+    crash = sign_crash(JOINED.splitlines())
+    assert [each.name for each in sign_log(JOINED.splitlines() * 2)] == [crash.name] * 2
+    # Without the task's own panic, the `JoinError` is all that the log shows.
+    (joined,) = sign_log(JOINED[JOINED.index("thread 'main'") :].splitlines())
+    assert "JoinError::Panic" in joined.title
+
+
 @pytest.mark.parametrize("text", [REFUSED, LOGGED])
 def test_a_refused_fetch_differs_from_one_that_timed_out(text):
     (refused,) = sign_log(text.splitlines())

@@ -96,6 +96,9 @@ def test_the_gpu_of_a_light_node_fails_beside_a_healthy_machine_with_a_bug(shop,
         full.report_now([cuda_error(BUG)])
         wait_for(lambda: {f"RuntimeError: {BUG}", FAULT} <= set(list_events()))
         assert sorted(list_events()) == [f"RuntimeError: {BUG}", FAULT]
+        # A light node sends its samples after its counts, and only the fault's sample names the device.
+        (fault,) = [row.signature for row in full.control.errors() if row.title == FAULT]
+        wait_for(lambda: full.control.show(fault).records)
         full.control.bundle(dry_run=False)
         issues = {each["title"]: each for each in shop.open_issues()}
         assert sorted(issues) == [f"RuntimeError: {BUG}", FAULT]

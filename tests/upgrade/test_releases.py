@@ -164,7 +164,7 @@ def check_logged(machine, before):
 
 def list_links(moved):
     return {
-        role: [(each["group"], each["joined"], each["links"]) for each in pair]
+        role: [[each["group"], each["joined"], each["links"]] for each in pair]
         for role, pair in moved.items()
     }
 

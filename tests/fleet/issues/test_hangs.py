@@ -58,10 +58,7 @@ aggregator.install("shop")
 def take():
     with aggregator.expect_progress(0.5):
         queue.Queue().get()
-for name in "abcdef":
-    exec(f"def {name}(): take()")
-    threading.Thread(target=globals()[name]).start()
-"""
+""" + "".join(f"def {name}(): take()\nthreading.Thread(target={name}).start()\n" for name in "abcdef")
 
 
 @contextmanager

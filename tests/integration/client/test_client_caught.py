@@ -89,7 +89,7 @@ def say_with_loguru(): loguru.logger.error("the step has failed")
 def load(): json.loads("")
 def generate(): eval("1 / 0")
 def sum_up(): log.error('Execution of run for "a" failed. Steps failed: []', extra={"dagster_event": 1})
-def skip(): log.error("Dependencies for step b failed: ['a']. Not executing.", extra={"dagster_meta": 1})
+def skip(): logging.getLogger("dagster").error("Dependencies for step b failed: ['a']. Not executing.")
 """
 MAILER = "import logging\ndef send(): logging.error('no mail was sent')"
 SENTENCE = {"the step has failed": 1}

@@ -56,10 +56,11 @@ def find_caught_bug(caller: FrameType, text: str, is_quoted: bool) -> BaseExcept
 
 def _shows_message(text: str, exception: BaseException) -> bool:
     """Whether `text` has the exception's `str` or `repr`."""
-    name, message = type(exception).__name__, read_message(exception)[:200]
-    if not message:  # For a `TimeoutError()`, `f"job failed: {error}"` ends after the space.
-        return name in text or text.endswith(" ")
-    return message in text or f"{name}(" in text
+    if f"{type(exception).__name__}(" in text:
+        return True
+    message = read_message(exception)[:200]
+    # A `TimeoutError()` has no message, so `f"job failed: {error}"` ends with a space.
+    return message in text if message else text.endswith(" ")
 
 
 def _logs_for_handler(caller: FrameType, handler: FrameType) -> bool:

@@ -35,10 +35,11 @@ HANDLERS = {
     ("weigh", f"except Exception as error:\n {TELL}\n if log: raise OSError() from error"): BUG,
     ("weigh", f"except Exception as error:\n try: int('')\n except ValueError: pass\n {TELL}"): BUG,
     ("give_up", f"except Exception as error: {TELL}"): {"EOFError": 1},
-    ("give_up", "except Exception as error: log.error(type(error).__name__)"): {"EOFError": 1},
+    ("give_up", "except Exception as error: log.error(repr(error))"): {"EOFError": 1},
     ("give_up", f"except Exception as error: {TELL}; raise"): {"EOFError": 1},
     # The rule does not apply to the remaining handlers.
     ("give_up", "except Exception: log.error('left out')"): {"left out": 1},
+    ("give_up", "except Exception as error: log.error(f'a {type(error).__name__}')"): {"a EOFError": 1},
     ("weigh", "except Exception as error: log.error(f'a {type(error).__name__}')"): {"a KeyError": 1},
     ("weigh", f"except Exception as error: {TELL}; raise OSError() from error"): {"OSError": 1},
     ("weigh", f"except KeyError as error: {TELL}"): LINE,

@@ -42,8 +42,8 @@ def is_joined_panic(raised: Raised) -> bool:
 def read_cause(lines: Sequence[str], start: int) -> tuple[str, int]:
     """The innermost cause of the error whose message ends before `start`, and the index after its last line.
 
-    For `Caused by:`, `0: cannot read the file` and `1: Permission denied`, the cause is `Permission denied`. Of a cause
-    with several lines only the first one counts, because the others often quote the input.
+    For `Caused by:`, `0: cannot read the file` and `1: Permission denied`, the cause is `Permission denied`. Only the
+    first line of a cause counts, because its further lines often quote the input.
     """
     heading = _find_heading(lines, start, "Caused by:")
     if heading is None:

@@ -50,7 +50,7 @@ class LogReader:
         self._head = ""
         self._chars = 0
         self._recent = RecentFailures()
-        # These are the programs of the latest panics that no `JoinError` has repeated yet.
+        # tokio repeats a task's panic as a `JoinError`. Each entry is a program whose panic it has not yet repeated.
         self._panicked = deque[str](maxlen=PANICS)
         self._supervised = SupervisedFailures()
         self._slurm = SlurmEndings()

@@ -267,7 +267,7 @@ def _is_repeated(record: logging.LogRecord) -> bool:
         return True
     if "dagster_event" in vars(record):  # Dagster sums up a run after it has logged each failed step.
         return " failed. Steps failed: " in str(record.msg)
-    if record.name == "dagster":  # It also logs each step that it skips after a failed step.
+    if record.name == "dagster":  # Dagster also logs each step that it skips after a failure.
         return "Dependencies for step " in (text := str(record.msg)) and text.endswith("Not executing.")
     if record.name == "vllm.entrypoints.launcher":
         return "is already dead" in str(record.msg)

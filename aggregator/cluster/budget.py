@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from aggregator.cluster.outbox import Outbox, RateLimit
 from aggregator.counts.page import Content, PageKey
 from aggregator.state import Decision, Fact, FactKey, IssueState, kinds
-from aggregator.state.patterns import is_automatic
+from aggregator.state.callers import is_by_person
 
 SMALL = 20  # nodes that need no turns
 TURN_RATE = 2.0  # turns a second, of all nodes of a very large fleet together
@@ -112,14 +112,15 @@ class Budget:
         self._last_turn, self._jitter = now, self._draw()
 
     def _is_made_everywhere(self, decision: Decision) -> bool:
-        """Every node finds outages, links and the members of patterns, and ends a mute in the name of its author."""
+        """Every node finds outages, links, callers and members of patterns, and ends a mute in its author's name."""
         if decision.kind in (
             kinds.MERGE.name,
             kinds.CONTINUES.name,
             kinds.UPGRADED.name,
+            kinds.CALLER.name,
             kinds.SUPPRESS.name,
         ):
-            return is_automatic(decision)
+            return not is_by_person(decision)
         return decision.kind == kinds.OUTAGE.name or (
             decision.kind == kinds.MUTE.name and decision.origin != self._peer
         )

@@ -27,6 +27,7 @@ from aggregator.renames.ending import end_link
 from aggregator.renames.linking import is_untouched, list_repositories
 from aggregator.signature.s1 import has_exception
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state.callers import is_by_person
 from aggregator.state.links import Link
 from aggregator.state.lookups import find_link, is_in_force, list_names, upgrades_of
 from aggregator.state.patterns import AUTOMATIC, is_automatic, is_pattern
@@ -179,7 +180,7 @@ def _select_in_force(shared: SharedState, links: Iterable[Link]) -> list[Link]:
 def _was_split(shared: SharedState, link: Link) -> bool:
     """Whether a person has ended the link. A later merge by a person is no link either."""
     merge = shared.find(kinds.MERGE, link.older, link.newer)
-    return merge is not None and not is_automatic(merge)
+    return merge is not None and is_by_person(merge)
 
 
 def _is_earlier(version: str) -> bool:

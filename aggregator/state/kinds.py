@@ -14,6 +14,7 @@ import msgspec
 from aggregator import limits
 from aggregator.rule import Rule
 from aggregator.state.aftermath import Aftermath
+from aggregator.state.callers import Caller
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.conversation import Conversation, RoundRequest
@@ -59,7 +60,10 @@ class Kind(NamedTuple):
 
 
 class Mute(TypedDict):
-    """`has_known_condition` lists the conditions. With any other one, the group stays muted."""
+    """`has_known_condition` lists the conditions. With any other one, the group stays muted.
+
+    The mute of a caller may also have the key `callers.MUTED_WITH`.
+    """
 
     until: str
     ends: NotRequired[object]  # Unix seconds
@@ -127,6 +131,7 @@ MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 CONTINUES = Declared("continues", OF_TWO_NAMES, Beginning)
 # new name, old name: the version of this program that gave the new name (see `links`)
 UPGRADED = Declared("upgraded", OF_TWO_NAMES, str, has_type(Version))
+CALLER = Declared("caller", OF_GROUP, Caller)  # its calls, and the error that it has joined
 PATTERN = Declared("pattern", OF_NAME, Pattern)  # the messages that are counted under that name
 RULE = Declared("rule", OF_NAME, Rule)  # who hears of which errors
 # a scope: Unix milliseconds; its samples until then are erased

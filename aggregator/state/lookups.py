@@ -6,6 +6,7 @@ from math import inf
 from typing import NamedTuple
 
 from aggregator.state import kinds
+from aggregator.state.callers import Caller, index_callers, is_join
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
@@ -56,13 +57,68 @@ def _merged(decisions: Iterator[Decision]) -> dict[str, _Merged]:
 
 
 def canonical(shared: SharedState, group: str) -> str:
-    """The name that every node uses for all merged groups: the smallest one that does not continue another error."""
+    """The name that every node uses for all merged groups: the smallest one that follows no other error.
+
+    A name follows the error that it continues after a rename, or the head that it has joined as a caller.
+    """
     merged = shared.derived(kinds.MERGE.name, _merged).get(group)
     if merged is None:
         return group
-    if not find_link(shared, merged.smallest):
-        return merged.smallest
-    return min((each for each in merged.groups if not find_link(shared, each)), default=merged.smallest)
+    if merged.smallest not in shared.canonical_names:
+        names = sorted(merged.groups)
+        leading = (each for each in names if not find_link(shared, each) and not find_head(shared, each))
+        shared.canonical_names[merged.smallest] = next(leading, merged.smallest)
+    return shared.canonical_names[merged.smallest]
+
+
+def list_merges(shared: SharedState, group: str) -> Sequence[Decision]:
+    """The merges that name this very group, including those that were withdrawn."""
+    return shared.derived(kinds.MERGE.name, _index_merges).get(group, ())
+
+
+def _index_merges(decisions: Iterator[Decision]) -> dict[str, list[Decision]]:
+    by_name: dict[str, list[Decision]] = {}
+    for decision in decisions:
+        for name in decision.names:
+            by_name.setdefault(name, []).append(decision)
+    return by_name
+
+
+def callers_of(shared: SharedState) -> Mapping[str, Caller]:
+    """All errors that have ever been joined as callers, and their heads."""
+    return shared.derived(kinds.CALLER.name, index_callers)
+
+
+def callers_by_key(shared: SharedState) -> Mapping[str, Mapping[str, Caller]]:
+    return shared.derived(kinds.CALLER.name, _index_by_key)
+
+
+def _index_by_key(decisions: Iterator[Decision]) -> dict[str, dict[str, Caller]]:
+    by_key: dict[str, dict[str, Caller]] = {}
+    for name, caller in index_callers(decisions).items():
+        by_key.setdefault(caller.key, {})[name] = caller
+    return by_key
+
+
+def find_head(shared: SharedState, group: str) -> str:
+    """The error that this group has joined as a further caller. It is empty if there is none."""
+    caller = callers_of(shared).get(group)
+    merge = shared.find(kinds.MERGE, caller.head, group) if caller and caller.head else None
+    return caller.head if caller and merge and merge.value and is_join(merge) else ""
+
+
+def has_callers(shared: SharedState, group: str) -> bool:
+    """Whether any of the groups that are one bug with `group` has joined it as a caller."""
+    return bool(callers_of(shared)) and any(find_head(shared, each) for each in joined(shared, group))
+
+
+def list_callers(shared: SharedState, group: str) -> list[str]:
+    """The original names of the joined callers among all groups that are one bug with `group`, and their heads."""
+    names: set[str] = set()
+    for each in joined(shared, group):
+        if head := find_head(shared, each):
+            names.update((each, head))
+    return sorted(names)
 
 
 def links_of(shared: SharedState) -> Mapping[str, Sequence[Link]]:

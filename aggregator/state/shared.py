@@ -25,13 +25,15 @@ RANKS = {
         (0, (kinds.BAN, kinds.PANIC)),
         (1, (kinds.ERASE, kinds.SETTING, kinds.RULE)),
         # A merge without one of these may hide the decisions about the older name.
-        (1, (kinds.CONTINUES, kinds.UPGRADED)),
+        (1, (kinds.CONTINUES, kinds.UPGRADED, kinds.CALLER)),
         (2, (kinds.MUTE, kinds.FORGET, kinds.RESOLVE, kinds.ISSUE_LOG, kinds.SUPPRESS)),
         (2, (kinds.MERGE, kinds.PATTERN, kinds.GENERATION)),
     )
     for kind in some
 }
 OTHER_RANK, FACT_RANK = 3, 4
+# These kinds of decisions choose the canonical name of a group.
+_NAMING = frozenset(each.name for each in (kinds.MERGE, kinds.CONTINUES, kinds.UPGRADED, kinds.CALLER))
 
 
 class Place(NamedTuple):
@@ -51,12 +53,13 @@ class SharedState:
         self.kept_sums = Sums()  # over the entries in memory
         self._legacy_sums = Sums()  # over those of them that version 0.1.0 accepts
         self._names: dict[tuple[int, int], set[Name]] = {}  # by rank and bucket
+        self.canonical_names: dict[str, str] = {}  # This is the cache of `lookups.canonical`.
         self._listeners: list[Callable[[Entry], None]] = []
         self._facts: dict[FactKey, Fact] = {}
         self._by_group: dict[str, list[FactKey]] = {}
         self._decisions: dict[str, dict[str, Decision]] = {}  # by kind, by subject
         self._understood: dict[str, dict[str, Decision]] = {}  # those that pass the table of kinds
-        self._derived: dict[str, Any] = {}  # by kind
+        self._derived: dict[str, dict[object, Any]] = {}  # by kind, by the function that made it
         self._changed: set[str] = set()
 
     @property
@@ -119,6 +122,8 @@ class SharedState:
             else:
                 of_kind.pop(subject, None)
         self._derived.pop(kind, None)
+        if kind in _NAMING:
+            self.canonical_names.clear()
         names = self._names.setdefault((RANKS.get(kind, OTHER_RANK), bucket_of(name)), set())
         if new:
             names.add((kind, subject, 0))
@@ -217,10 +222,11 @@ class SharedState:
                     yield place, self._decisions[name[0]][name[1]]
 
     def derived(self, kind: str, make: Callable[[Iterator[Decision]], T]) -> T:
-        """`make` of all decisions of a kind, cached until one of them changes. Each kind has only one `make`."""
-        if kind not in self._derived:
-            self._derived[kind] = make(self.decisions(kind))
-        return self._derived[kind]
+        """`make` of all decisions of a kind, cached until one of them changes. `make` must not be a lambda."""
+        made = self._derived.setdefault(kind, {})
+        if make not in made:
+            made[make] = make(self.decisions(kind))
+        return made[make]
 
     def fact(self, key: FactKey) -> Fact | None:
         return self._facts.get(key)

@@ -48,7 +48,7 @@ from aggregator.cluster.sync2.messages import (
 from aggregator.counts.page import FUTURE, PAGES, Page, PageKey
 from aggregator.state import BUCKETS, kinds
 from aggregator.state.archive import HOUR, peer_of
-from aggregator.state.patterns import is_automatic
+from aggregator.state.callers import is_by_person
 
 REPAIR_EVERY = 10.0  # Periodic repairs are at least this many seconds apart.
 REPAIR_PER_NODE = 0.5  # The pause has this many seconds per node, because larger fleets have more pages.
@@ -240,7 +240,7 @@ class Follower:
         """People see the host names of authors and of banned machines, which may have retired."""
         news = list(filter(self._replica.state.is_news, state.decisions))
         yield from self._commit(StateMessage(state.facts, news))
-        named = {each.origin for each in news if not is_automatic(each)}
+        named = {each.origin for each in news if is_by_person(each)}
         named |= {each.subject for each in news if each.kind == BAN_KIND}
         yield from self._take_proofs([each for each in sorted(named) if self._lacks_proof(each)])
 

@@ -62,6 +62,7 @@ DECIDING = (
     kinds.MERGE.name,
     kinds.CONTINUES.name,
     kinds.UPGRADED.name,
+    kinds.CALLER.name,
 )
 
 Place = tuple[str, str]  # repository, group

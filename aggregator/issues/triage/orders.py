@@ -10,8 +10,10 @@ from msgspec.structs import replace
 from aggregator.counts.tally import MAX_TIME
 from aggregator.redact import redact_public
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state.callers import MUTED_WITH
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import Mute
+from aggregator.state.lookups import find_head
 from aggregator.text import plural, truncate
 
 FOREVER: Mute = {"until": "forever"}
@@ -82,7 +84,13 @@ def expired_mutes(shared: SharedState, now: float) -> list[Decision]:
 def mute_groups(shared: SharedState, groups: Iterable[str], mute: Mute | None) -> list[Change]:
     """None unmutes. Each merged group gets the order, so that it survives a split."""
     every = {each for group in groups for each in joined(shared, group)}
-    return [kinds.MUTE.change(group, value=mute) for group in sorted(every)]
+    return [kinds.MUTE.change(each, value=_with_head(shared, each, mute)) for each in sorted(every)]
+
+
+def _with_head(shared: SharedState, group: str, mute: Mute | None) -> Mute | None:
+    """A caller whose mute does not name its head was muted alone, before the join was known."""
+    head = find_head(shared, group)
+    return {**mute, MUTED_WITH: head} if mute and head else mute
 
 
 def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:

@@ -14,8 +14,9 @@ from aggregator.counts.trend import HOUR, UNNAMED, Bins, Part, most_frequent
 from aggregator.issues.first_seen import FirstSeen
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import Decision, SharedState, canonical, kinds, machine_name
-from aggregator.state.lookups import find_link, machine_names
-from aggregator.state.patterns import is_automatic, is_pattern
+from aggregator.state.callers import is_by_person
+from aggregator.state.lookups import find_head, find_link, machine_names
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.schemas.errors import DecisionRow, Event, Series, Shares
@@ -183,17 +184,20 @@ def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> l
 
 def author_of(shared: SharedState, decision: Decision) -> str:
     """The machine on which a person made a decision; empty if it is automatic."""
-    return "" if is_automatic(decision) else machine_name(shared, decision.origin)
+    return machine_name(shared, decision.origin) if is_by_person(decision) else ""
 
 
 def _is_about_member(shared: SharedState, decision: Decision) -> bool:
     """A pattern stands for its merges, and its mute for those of its members. There may be a thousand of each.
 
-    Likewise, the mute of an error stands for the mutes of its later names. No person has decided their links.
+    Likewise, the mute of an error stands for the mutes of its later names and of its callers. No person has decided
+    their merges.
     """
     group = decision.names[0]
     if decision.kind == kinds.MERGE.name:
-        return is_pattern(group) or is_automatic(decision)
+        return is_pattern(group) or not is_by_person(decision)
     whole = canonical(shared, group)
-    is_member = group != whole and (is_pattern(whole) or find_link(shared, group) is not None)
+    is_member = group != whole and bool(
+        is_pattern(whole) or find_link(shared, group) or find_head(shared, group)
+    )
     return is_member and decision.kind in (kinds.MUTE.name, kinds.SUPPRESS.name)

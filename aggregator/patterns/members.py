@@ -10,10 +10,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.patterns.book import PatternBook, rank
+from aggregator.patterns.splitting import choose_merges
 from aggregator.patterns.statement import Statement
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state.callers import is_by_person
 from aggregator.state.declaration import Change
-from aggregator.state.lookups import joined_patterns, patterns_of, rules_of
+from aggregator.state.lookups import joined_patterns, list_merges, patterns_of, rules_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
 from aggregator.steps import Slowly
 
@@ -32,7 +34,7 @@ def find_apart(shared: SharedState) -> set[str]:
     groups = {name for (name,) in shared.subjects(kinds.MUTE)}
     groups.update(group for group, _ in shared.subjects(kinds.SUPPRESS))
     for each in shared.decisions(kinds.MERGE.name):
-        if not each.value and not is_automatic(each):
+        if not each.value and is_by_person(each):
             groups.update(each.names)
     wholes = {canonical(shared, group) for group in groups if not joined_patterns(shared, group)}
     return {each for whole in wholes for each in joined(shared, whole)}
@@ -140,11 +142,12 @@ def _find_declined(shared: SharedState) -> set[str]:
 
 
 def split_groups(shared: SharedState, group: str, other: str = "") -> list[Change]:
-    """Withdraw the merge of two groups, or all merges of one. That ends it, if it is a pattern."""
-    changes: list[Change] = []
-    for groups in shared.subjects(kinds.MERGE):
-        if group in groups and (not other or other in groups):
-            changes.append(kinds.MERGE.change(*groups, value=None))
+    """Withdraw the merge of two groups, or separate one group from the others. That ends it, if it is a pattern."""
+    if other or is_pattern(group):
+        merges = [each for each in list_merges(shared, group) if not other or other in each.names]
+    else:
+        merges = choose_merges(shared, group)
+    changes: list[Change] = sorted((each.kind, each.subject, None) for each in merges if each.value)
     pattern = patterns_of(shared).get(group) if is_pattern(group) and not other else None
     if pattern and not pattern.split:
         changes.append(kinds.PATTERN.change(group, value=replace(pattern, split=True)))

@@ -74,6 +74,7 @@ LAYERS = (
     {"machines", "patterns", "schedules"},
     {"issues"},
     {"notify", "probes", "releases", "renames", "search"},
+    {"callers"},
     {"ci"},
     {"pulls"},
 )

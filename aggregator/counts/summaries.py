@@ -143,6 +143,10 @@ class Summaries:
         """The causes that so many errors may have. Others have fewer."""
         return {cause for cause, names in self._causes.items() if len(names) >= least}
 
+    def count_errors_caused_by(self, cause: str) -> int:
+        """An upper bound, which costs nothing."""
+        return len(self._causes.get(cause, ()))
+
     def groups_caused_by(self, cause: str) -> set[str]:
         return self.groups_with(self._causes.get(cause, ()))
 

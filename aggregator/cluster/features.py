@@ -33,6 +33,7 @@ FEATURES = {
     "faults": "the faults of machines, and the errors that they hold",
     "renames": "which errors continue an earlier one after a refactoring",
     "upgrades": "which errors an upgrade has renamed",
+    "callers": "which errors are callers of one faulty function",
 }
 
 

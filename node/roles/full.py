@@ -197,6 +197,7 @@ def _describe_readiness(cluster: "Cluster | None", joiner: Joiner) -> FleetReadi
         knows_links=lambda: not machines_without(cluster, "renames"),
         is_synced=cluster.election.is_synced,
         is_fetching=lambda: cluster.fetcher.is_behind,
+        knows_callers=lambda: not machines_without(cluster, "callers"),
     )
 
 

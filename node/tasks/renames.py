@@ -4,6 +4,8 @@ The pattern service reads the samples, and passes them on. A sample is stored af
 from another machine. So a new error is *awaited* until its sample has been compared. Meanwhile it gets no issue, no
 notification and no outage, and the check of a release waits for it.
 
+A new error that continues no other error may be a further caller of a known bug. So this service then joins callers.
+
 Any new error may be an old one that an upgrade has renamed. So all new errors are awaited while the node is *starting*:
 until it has read its own samples, and those that it has fetched from its fleet after the first sync.
 """
@@ -31,10 +33,9 @@ from node.patterns.service import PatternService
 from node.store import StoreError
 from node.store.sample_feed import Listed
 from node.store.state import Facts, StateStore
+from node.tasks.callers import OVERDUE, PATIENCE, CallerJoiner
 from node.tasks.upgrades import UpgradeLinker
 
-PATIENCE = 10.0  # A new error waits this many seconds for its sample.
-OVERDUE = 60.0  # It waits this much longer if the node is too busy, or cannot read its samples.
 LOOK = 1.0  # seconds between two looks while there is work
 POLL = 0.2  # seconds between two looks while somebody waits
 PRUNE = 3600.0  # seconds between two looks for errors that have expired
@@ -49,6 +50,7 @@ class FleetReadiness(NamedTuple):
     knows_links: Callable[[], bool] = lambda: True  # All full nodes have this feature.
     is_synced: Callable[[], bool] = lambda: True
     is_fetching: Callable[[], bool] = lambda: False  # This node still lacks samples that it can get.
+    knows_callers: Callable[[], bool] = lambda: True  # All full nodes have this feature.
 
 
 class RenameService:
@@ -87,9 +89,17 @@ class RenameService:
         patterns.on_sample(self._on_sample)
         self._upgrades = UpgradeLinker(known, state, lambda: self._wake.set())
         patterns.on_other_name(self._upgrades.on_other_name)
+        self._callers = CallerJoiner(known, state, clock, patterns, lambda: self._wake.set())
 
     def is_awaited(self, group: str) -> bool:
-        """Whether this new error may turn out in a moment to continue another one."""
+        """Whether this new error may turn out in a moment to continue another one, or to be a further caller."""
+        return self._may_be_renamed(group) or (self._callers.is_awaited(group) and self._may_join_soon())
+
+    def _may_join_soon(self) -> bool:
+        """Nobody waits for an older node's upgrade."""
+        return not self._fleet.is_heard() or self._fleet.knows_callers()
+
+    def _may_be_renamed(self, group: str) -> bool:
         if self._is_reading() or self._upgrades.is_awaited(group):
             return True
         deadline = self._deadlines.get(group)
@@ -108,10 +118,11 @@ class RenameService:
         return self._starting_until is not None and (not self._has_read or self._fleet.is_synced())
 
     async def run(self) -> None:
-        """Until cancelled. Without releases, it sleeps."""
+        """Until cancelled. It sleeps while no error needs a comparison."""
         has_failed = False
         while True:
-            is_starting, has_work = self._starting_until is not None, self._upgrades.has_work
+            is_starting = self._starting_until is not None
+            has_work = self._upgrades.has_work or self._callers.has_work
             if not (
                 has_failed
                 or is_starting
@@ -128,15 +139,18 @@ class RenameService:
                 has_failed = False
             except StoreError as error:
                 if not has_failed:
-                    log.error("could not link renamed errors", reason=str(error))
+                    log.error("could not link renamed errors or join callers", reason=str(error))
                 has_failed, self._starting_until = True, None
 
     async def wait_compared(self) -> None:
         """Wait for the samples of the errors that are new now, for at most `PATIENCE`. Raises `StoreError`."""
         await self.catch_up()
         awaited, end = list(self._deadlines), trio.current_time() + PATIENCE
+        missing = await run_in_slices(self._callers.list_missing_samples())
         while trio.current_time() < end and (
-            self._is_reading() or any(each in self._deadlines for each in awaited)
+            self._is_reading()
+            or any(each in self._deadlines for each in awaited)
+            or (self._may_join_soon() and any(map(self._callers.waits_for_sample, missing)))
         ):
             await trio.sleep(POLL)
             await self.catch_up()
@@ -158,6 +172,11 @@ class RenameService:
             for signature, deadline in list(self._deadlines.items()):
                 if now >= deadline or not self._has_other_release(signature):
                     self._finish(signature)
+            self._callers.end_waits(now)
+            if self._fleet.is_heard():
+                await self._callers.correct()
+            if self._fleet.is_heard() and self._fleet.knows_callers():
+                await self._callers.join(self._may_be_renamed)
             if now - self._pruned > PRUNE:
                 self._prune()
 
@@ -254,6 +273,7 @@ class RenameService:
     def _prune(self) -> None:
         summaries, self._pruned = self._known.ledger.summaries, self._clock.elapsed()
         self._index.keep(summaries)
+        self._callers.prune()
         self._compared.intersection_update(summaries)
         self._uncompared = {
             name: path for name, path in self._uncompared.items() if name[0] in summaries

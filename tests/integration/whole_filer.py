@@ -42,7 +42,7 @@ class WholeFiler(Counted):
         super().__init__(clock or FixedClock())
         self.settings, self.github = filing_to(OLD), TwoRepositories(self.clock)
         self.told, self.reason = [], None
-        self.is_heard = self.is_upgraded = True
+        self.is_heard = self.is_upgraded = self.knows_callers = True
         self.is_fetching = False
 
     async def start(self):
@@ -56,7 +56,10 @@ class WholeFiler(Counted):
         )
         self.patterns = PatternService(self.known, self.state, self.store, self.clock)
         fleet = FleetReadiness(
-            lambda: self.is_heard, lambda: self.is_upgraded, is_fetching=lambda: self.is_fetching
+            lambda: self.is_heard,
+            lambda: self.is_upgraded,
+            is_fetching=lambda: self.is_fetching,
+            knows_callers=lambda: self.knows_callers,
         )
         self.renames = RenameService(self.known, self.state, self.clock, self.patterns, fleet)
         self.issues.before_run(self.renames.wait_compared)

@@ -228,6 +228,8 @@ async def test_equal_function_names_win_in_any_order(node, order):
     ],
 )
 async def test_one_of_two_similar_callers_is_renamed(node, deploys):
+    # Until `one` occurs again, `three` may be a third caller. All three would then be joined.
+    node.knows_callers = deploys[0] != "1.1 app three"
     one, two = await node.deploy("1.0", bug(caller="one"), bug(caller="two"))
     names = {}
     for release, module, *callers in map(str.split, deploys):
@@ -385,6 +387,7 @@ async def test_renamed_errors_with_one_cause_begin_no_outage_while_they_are_awai
     def callers(module):
         return [bug(module, f"step_{each}", call=f"share({each})") for each in "abcde"]
 
+    node.knows_callers = False  # Otherwise the five callers would be one error.
     for record in callers("app"):
         await node.order("mute", await node.deploy("1.0", record))
     node.clock.time += 60

@@ -11,7 +11,7 @@ from aggregator.issues.outages.finding import FEWEST
 from aggregator.issues.rules.counting import facets_of
 from aggregator.schedules.entries import is_job
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.lookups import find_link, rules_of
+from aggregator.state.lookups import find_link, has_callers, rules_of
 from aggregator.state.outages import (
     PREFIX,
     is_outage,
@@ -116,10 +116,10 @@ class NewErrors:
         self._continuing = {each for each in unseen if find_link(self._known.shared, each)}
         groups = groups - self._continuing - set(filter(is_awaited, unseen))
         new, since = groups - self._seen, self._since
-        # A pattern is news in the place of its members, unless one of them was known before.
-        patterns = set(filter(is_pattern, (canonical(self._known.shared, each) for each in new)))
-        new -= patterns
-        new |= {each for each in patterns if self._seen.isdisjoint(joined(self._known.shared, each))}
+        # A pattern is news in the place of its members, unless one of them was known before. So is a joined bug.
+        wholes = set(filter(self._has_members, {canonical(self._known.shared, each) for each in new}))
+        new -= wholes
+        new |= {each for each in wholes if self._seen.isdisjoint(joined(self._known.shared, each))}
         self._seen, self._since = groups, 0.0
         found: list[str] = []
         for group in sorted(new):
@@ -129,6 +129,9 @@ class NewErrors:
             ):
                 found.append(group)
         return found
+
+    def _has_members(self, group: str) -> bool:
+        return is_pattern(group) or has_callers(self._known.shared, group)
 
     def _has_room(self, group: str, lasting: Collection[str], now: float) -> Slowly[bool]:
         known = self._known
@@ -156,10 +159,9 @@ class NewErrors:
             or is_job(shared, group)
         ):
             return False
-        signatures = (
-            signatures_of(group, self._known) if is_pattern(group) else ledger.signatures_of(group)
-        )
-        if is_pattern(group) and any(each in history for each in signatures):
+        has_members = self._has_members(group)
+        signatures = signatures_of(group, self._known) if has_members else ledger.signatures_of(group)
+        if has_members and any(each in history for each in signatures):
             return False
         windows = [window for each in signatures for window in ledger.windows_of(each)]
         total = yield from ledger.total(signatures)

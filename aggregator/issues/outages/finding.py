@@ -11,6 +11,7 @@ keeps its name and its counts, and a decision says that an outage *covers* it. T
 | one of them reaches its threshold after the end | it leaves, and gets an issue of its own |
 | one with a closed issue occurs after the end | it leaves, and may reopen that issue |
 | five occur together again | the next outage begins, and uses the same issue |
+| its errors turn out to be callers of one bug | it dissolves, unless it already has an issue or a mute |
 
 Every node decides this from the counts that it has. Nodes may disagree about members and times for a while. That makes
 no second issue, because the claim is named after the cause alone. No error waits to see whether an outage follows.
@@ -35,6 +36,7 @@ from aggregator.issues.rules.counting import without_excluded
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of, kinds
 from aggregator.state.cover import Cover
+from aggregator.state.lookups import has_callers
 from aggregator.state.outages import PREFIX, all_outages, cover_of, members_of
 from aggregator.steps import Slowly
 
@@ -77,30 +79,34 @@ class Outages:
         """End the outages that have calmed down."""
         find_moments = cache(self._find_moments)  # the members of a pattern have the same ones
         covers: Covers = {}
-        for members in all_outages(self._known.shared).values():
+        for outage, members in all_outages(self._known.shared).items():
             last: dict[str, int] = {}
             for group, cover in members.items():
                 yield
                 if not cover.until:
                     whole = canonical(self._known.shared, group)
                     last[group] = max(find_moments(whole, cover.cause), default=cover.since)
-            if 2 * sum(moment > now - QUIET for moment in last.values()) < len(last):
+            is_dissolved = self._is_joined_bug(last) and not self._is_attended(outage)
+            if is_dissolved or 2 * sum(moment > now - QUIET for moment in last.values()) < len(last):
                 for group, moment in last.items():
-                    covers[group] = replace(members[group], until=int(now), last=moment)
+                    covers[group] = replace(
+                        members[group], until=int(now), last=moment, left=is_dissolved
+                    )
         return self._decide(covers)
 
     def release(self) -> Slowly[list[Decision]]:
         """Let the errors leave that have reached their threshold since the end of their outage."""
         is_back: dict[tuple[str, int], bool] = {}
         covers: Covers = {}
-        for members in all_outages(self._known.shared).values():
+        for outage, members in all_outages(self._known.shared).items():
             for group, cover in members.items():
                 yield
                 if not cover.until or cover.left:
                     continue
                 key = canonical(self._known.shared, group), cover.until
                 if key not in is_back:
-                    is_back[key] = yield from self._is_back(*key)
+                    has_issue = has_callers(self._known.shared, group) and self._is_attended(outage)
+                    is_back[key] = not has_issue and (yield from self._is_back(*key))
                 if is_back[key]:
                     covers[group] = replace(cover, left=True)
         return self._decide(covers)
@@ -192,6 +198,19 @@ class Outages:
             ):
                 return True
         return False
+
+    def _is_joined_bug(self, members: Iterable[str]) -> bool:
+        """Whether too few errors are left for an outage, because their callers have been joined since it began."""
+        shared = self._known.shared
+        wholes = {canonical(shared, each) for each in members}
+        return len(wholes) < FEWEST and any(has_callers(shared, each) for each in wholes)
+
+    def _is_attended(self, outage: str) -> bool:
+        """Whether the outage is muted, or has an issue that is open or declined."""
+        shared = self._known.shared
+        places = {key.repository for key, fact in shared.facts_about(outage) if fact.number}
+        is_unfixed = any(not completed_at(outage, each, shared) for each in places)
+        return is_unfixed or bool(shared.read(kinds.MUTE, outage))
 
     def _has_closed_issue(self, group: str) -> bool:
         places = set(map(self._policy.repository_of, services_of(group, self._known)))

@@ -10,7 +10,7 @@
 A correction depends only on the shared state, never on counts or samples. So all nodes end with the same decisions.
 """
 
-from typing import Any
+from collections.abc import Mapping
 
 from msgspec.structs import replace
 
@@ -76,18 +76,16 @@ def _read_head(shared: SharedState, name: str) -> str:
 
 def _has_own_order(shared: SharedState, name: str, head: str) -> bool:
     """Whether a person has decided about this error alone. The head would hide that decision."""
-    mute = shared.find(kinds.MUTE, name)
-    if mute and mute.value and is_by_person(mute) and not _is_muted_with(shared, mute.value, head):
+    mute, decision = shared.read(kinds.MUTE, name), shared.find(kinds.MUTE, name)
+    if mute and decision and is_by_person(decision) and not _is_muted_with(shared, mute, head):
         return True
     order = shared.read(kinds.RESOLVE, name)
     return bool(shared.read(kinds.FORGET, name) or (order and not order.issues and not order.undo))
 
 
-def _is_muted_with(shared: SharedState, mute: Any, head: str) -> bool:
+def _is_muted_with(shared: SharedState, mute: Mapping[str, object], head: str) -> bool:
     """A node of an earlier release also mutes all names of a bug, but it does not name the head."""
-    if not isinstance(mute, dict):
-        return False
-    return mute.get(MUTED_WITH) == head or mute == shared.read(kinds.MUTE, head)
+    return bool(mute.get(MUTED_WITH) == head or mute == shared.read(kinds.MUTE, head))
 
 
 def _align_merges(shared: SharedState, name: str, head: str) -> list[Decision]:

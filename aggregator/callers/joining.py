@@ -19,7 +19,7 @@ from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import Caller, is_by_person
 from aggregator.state.lookups import (
     callers_of,
-    find_head,
+    find_root,
     has_callers,
     joined_patterns,
     list_merges,
@@ -75,9 +75,9 @@ def _count_direct_callers(errors: Mapping[str, Caller], shared: SharedState) -> 
     """A renamed caller counts once. Callers that were joined before the failing function was moved count, too."""
     callers = {**errors}
     for whole in {canonical(shared, name) for name in errors}:
-        heads = {_find_root(shared, name) for name in joined(shared, whole) if name in errors}
+        heads = {find_root(shared, name) for name in joined(shared, whole) if name in errors}
         for name in joined(shared, whole):
-            if name in callers_of(shared) and _find_root(shared, name) in heads:
+            if name in callers_of(shared) and find_root(shared, name) in heads:
                 callers.setdefault(name, callers_of(shared)[name])
     by_original: dict[str, set[tuple[str, ...]]] = {}
     for name, caller in callers.items():
@@ -87,16 +87,10 @@ def _count_direct_callers(errors: Mapping[str, Caller], shared: SharedState) -> 
     return len({aliases.get(each.calls[-1:], each.calls[-1:]) for each in callers.values()})
 
 
-def _find_root(shared: SharedState, name: str) -> str:
-    """The original name of this error, or the head that it has joined under that name."""
-    original = list_names(shared, name)[-1]
-    return find_head(shared, original) or original
-
-
 def _join(names: list[str], errors: Mapping[str, Caller], known: Knowledge) -> Slowly[list[Decision]]:
     """`names` are one bug."""
     shared = known.shared
-    roots = {_find_root(shared, name): name for name in names}  # Each root has one of its names.
+    roots = {find_root(shared, name): name for name in names}  # Each root has one of its names.
     if len({canonical(shared, each) for each in roots}) < 2:
         return []
     ranks: dict[str, _Rank] = {}

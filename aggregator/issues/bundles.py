@@ -7,6 +7,7 @@ import msgspec
 
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total, UserRelease
+from aggregator.issues.callers import ListedCaller
 from aggregator.issues.knowledge import Member
 from aggregator.state import FactKey
 from aggregator.state.ci import CiError
@@ -60,6 +61,7 @@ class Bundle(msgspec.Struct, frozen=True):
     is_excluded: bool = False  # rules exclude all its occurrences, so `total` has those
     provenance: Provenance = Provenance()
     held: tuple[Related, ...] | None = None  # These errors are held by a fault; see `with_held_errors`.
+    callers: tuple[ListedCaller, ...] = ()  # The most frequent one comes first.
 
     @property
     def key(self) -> FactKey:

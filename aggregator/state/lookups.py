@@ -6,7 +6,7 @@ from math import inf
 from typing import NamedTuple
 
 from aggregator.state import kinds
-from aggregator.state.callers import Caller, index_callers, is_join
+from aggregator.state.callers import Caller, index_callers, is_by_person, is_join
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
@@ -76,6 +76,11 @@ def list_merges(shared: SharedState, group: str) -> Sequence[Decision]:
     return shared.derived(kinds.MERGE.name, _index_merges).get(group, ())
 
 
+def is_merged_by_person(shared: SharedState, group: str) -> bool:
+    """Whether a person's merge names this very group."""
+    return any(each.value and is_by_person(each) for each in list_merges(shared, group))
+
+
 def _index_merges(decisions: Iterator[Decision]) -> dict[str, list[Decision]]:
     by_name: dict[str, list[Decision]] = {}
     for decision in decisions:
@@ -112,13 +117,10 @@ def has_callers(shared: SharedState, group: str) -> bool:
     return bool(callers_of(shared)) and any(find_head(shared, each) for each in joined(shared, group))
 
 
-def list_callers(shared: SharedState, group: str) -> list[str]:
-    """The original names of the joined callers among all groups that are one bug with `group`, and their heads."""
-    names: set[str] = set()
-    for each in joined(shared, group):
-        if head := find_head(shared, each):
-            names.update((each, head))
-    return sorted(names)
+def find_root(shared: SharedState, group: str) -> str:
+    """The original name of this error, or the head that it has joined under that name."""
+    original = list_names(shared, group)[-1]
+    return find_head(shared, original) or original
 
 
 def links_of(shared: SharedState) -> Mapping[str, Sequence[Link]]:

@@ -28,6 +28,7 @@ from aggregator.issues.life.endings import (
 from aggregator.issues.life.releases import Span, count_since
 from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.text import render
+from aggregator.issues.text.callers_text import update_callers
 from aggregator.issues.text.render import (
     needs_update,
     read_status,
@@ -46,14 +47,24 @@ def plan_update(work: WorkView, issue: Issue) -> IssuePlan:
     new = status_of(task.bundle, task.now, old)
     if not work.owns(issue) or not is_outdated(work, issue):
         return plan_waiting(work, issue)
-    line = status_line(task.bundle, new, work.settings.url_of(task.repository))
-    body = replace_status(update_held(issue.body, task.bundle), line)
+    body = _update_body(work, issue, new)
     if body == issue.body:  # a person's words left no room for the line
         return IssuePlan(Reason.UP_TO_DATE)
     # A closing that was interrupted may have left its label, which would make a later fix look automatic.
     return IssuePlan(
         Reason.UPDATED, body=body, remove_labels=(STALE_LABEL,) if old and old.closes else ()
     )
+
+
+def _update_body(work: WorkView, issue: Issue, status: render.IssueStatus) -> str:
+    """The issue's body with this status, and with its present lists."""
+    bundle, old = work.task.bundle, read_status(issue.body)
+    line = status_line(bundle, status, work.settings.url_of(work.task.repository))
+    body = replace_status(update_held(issue.body, bundle), line)
+    if not work.settings.stack_trace:
+        return body
+    listed = update_callers(body, bundle, had_list=bool(old and old.callers))
+    return listed if len(listed) <= render.BODY_CHARS else body
 
 
 def plan_waiting(work: WorkView, issue: Issue) -> IssuePlan:
@@ -168,8 +179,6 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
     body = None  # the text of an issue that is not about this group is left alone
     if work.owns(issue):
         status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)
-        body = replace_status(
-            update_held(issue.body, task.bundle), status_line(task.bundle, status, url)
-        )
+        body = _update_body(work, issue, status)
     remark, news = Remark(f"recurred-{event}", text), Reason.UPDATED if closing.is_by_merge else None
     return IssuePlan(Reason.REOPENED, open=True, body=body, remark=remark, announce_as=news)

@@ -7,6 +7,7 @@ from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
 
 MUTE_CHARS = 15  # Commands take any beginning of a name that only one error has.
+FOOTER = "---\nerror-aggregator created this issue"
 
 
 def finish_body(
@@ -32,7 +33,7 @@ def finish_body(
         *details,
         bundle.predecessor and f"It occurred again after {bundle.predecessor} was closed.",
         link_page(bundle.group, settings),
-        f"---\nerror-aggregator created this issue {promise}\nTo mute this error, {mute}.",
+        f"{FOOTER} {promise}\nTo mute this error, {mute}.",
     ]
     return "\n\n".join(filter(None, parts))
 

@@ -20,7 +20,8 @@ limit, so a body is never cut as a whole. Text of a record is redacted once more
 
 The first line of the body is the status: how often the error occurred, where, and since when. This program writes it
 again. A hidden comment at the end of the line carries the numbers, and only that comment is read, so people may edit
-everything that they see. The rest stays as it is, byte for byte, unless it lacks its stack trace (see `late_trace`).
+everything that they see. The rest stays as it is, byte for byte, unless it lacks its stack trace (see `late_trace`)
+or lists callers (see `callers_text`).
 """
 
 import heapq
@@ -46,6 +47,7 @@ from aggregator.issues.outages.outage_text import describe_outage, name_cause
 from aggregator.issues.patterns.pattern_text import write_pattern_line
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.issues.text.advice import advise
+from aggregator.issues.text.callers_text import describe_callers
 from aggregator.issues.text.context_table import plain as plain
 from aggregator.issues.text.context_table import write_table
 from aggregator.issues.text.footer import MUTE_CHARS as MUTE_CHARS
@@ -85,7 +87,7 @@ RECORDED = 8  # environments in the hidden comment: the most frequent ones
 MARK_BYTES = 3  # of the hash of each
 
 _STATUS = re.compile(r"<!-- error-aggregator-status ([a-z0-9= ]{1,300}) -->")
-_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept"})
+_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept", "callers"})
 _FIELD = re.compile(r"(?<!\w)(\w++)=(\S*+)")
 
 
@@ -106,6 +108,7 @@ class IssueStatus(msgspec.Struct, frozen=True, kw_only=True):
     quiet: Number = 0  # 1 if the line says when the error was last seen
     closes: Seconds = 0  # the announced time of the closing
     kept: Number = 0  # 1 if a person has attended to the issue, so that it stays open
+    callers: Number = 0  # 1 if the issue has got a list of callers
 
 
 def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> IssueStatus:
@@ -118,6 +121,7 @@ def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> Iss
         last=last,
         updated=int(now),
         environments="".join(_mark_environments(bundle.total)),
+        callers=int(bool(bundle.callers)),
     )
     return replace(status, first=min(old.first, first), reopened=old.reopened) if old else status
 
@@ -139,13 +143,16 @@ def needs_update(old: IssueStatus | None, new: IssueStatus, interval: float) -> 
 
 
 def lacks_news(old: IssueStatus, bundle: Bundle, returned: float) -> bool:
-    """Whether the line is older than a return or a further environment. Such an update waits for no interval.
+    """Whether the line is older than a return, a further environment or the bug's second caller.
 
+    Such an update waits for no interval.
     `returned`: the closing after which the error came back, in Unix seconds; 0: none.
     """
     total, marks = bundle.total, _mark_environments(bundle.total)
     if old.quiet or (total.count, int(total.last)) == (old.count, old.last):
         return False
+    if bool(old.callers) != bool(bundle.callers):
+        return True
     if old.last < int(returned) <= total.last or (
         int(total.first) > old.last and (bundle.members or marks)
     ):
@@ -400,6 +407,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         _origin(bundle, record, url),
         describe_changes(bundle.provenance, url),
         describe_outage(bundle),
+        describe_callers(bundle) if settings.stack_trace else "",
         *(_sections(record, settings.stack_trace) if record else ()),
         "" if is_fault else _related(bundle),
     ]

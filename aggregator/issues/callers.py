@@ -1,0 +1,74 @@
+"""Lists the callers of a joined bug for people. `aggregator.callers` joins them."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from aggregator.issues.knowledge import Knowledge
+from aggregator.state import SharedState, joined
+from aggregator.state.lookups import callers_of, find_head, joined_patterns, list_names
+from aggregator.steps import Slowly
+
+_NO_CALLER = "(no caller in the program)"
+
+_Calls = Mapping[str, Sequence[str]]  # by the name of the error, the outermost call first
+
+
+class ListedCaller(NamedTuple):
+    name: str  # This is the original name of its error.
+    head: str  # It is empty for the error that the others have joined.
+    function: str  # This function tells it from the other callers. If one function is not enough, there are two.
+    total: int  # These are its occurrences within 30 days, under all its names.
+
+
+def list_callers(group: str, known: Knowledge) -> Slowly[list[ListedCaller]]:
+    """The callers among all errors that are one bug with `group`, the most frequent first."""
+    shared, ledger, found = known.shared, known.ledger, list[ListedCaller]()
+    names = sort_by_caller(shared, group)
+    for name, function in name_callers(shared, names).items():
+        yield
+        signatures = [signature for each in names[name] for signature in ledger.all_signatures_of(each)]
+        brief = ledger.brief(signatures, ever=True)
+        found.append(ListedCaller(name, find_head(shared, name), function, brief.count if brief else 0))
+    return sorted(found, key=lambda each: (-each.total, each.function, each.name))
+
+
+def sort_by_caller(shared: SharedState, group: str) -> dict[str, list[str]]:
+    """For the original name of each caller and head, all its names, the oldest first.
+
+    It is empty for a pattern, which stands for all its members.
+    """
+    if not callers_of(shared) or joined_patterns(shared, group):
+        return {}
+    names: dict[str, list[str]] = {}
+    for chain in sorted((list_names(shared, each) for each in joined(shared, group)), key=len):
+        names.setdefault(chain[-1], []).append(chain[0])
+    heads = {name: head for name in names if (head := find_head(shared, name))}
+    return {name: names[name] for name in sorted({*heads, *heads.values()} & names.keys())}
+
+
+def name_callers(shared: SharedState, names: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    """The function that stands for each caller of `sort_by_caller`. A renamed caller shows its newest code."""
+    calls: dict[str, Sequence[str]] = {}
+    for name, own in names.items():
+        stored = filter(None, map(callers_of(shared).get, reversed(own)))
+        calls[name] = next((each.calls for each in stored), ())
+    rarest = _find_rarest(calls)
+    alike: dict[str, dict[str, Sequence[str]]] = {}
+    for name, call in rarest.items():
+        alike.setdefault(call, {})[name] = calls[name]
+    # If two pages each use two helpers, only a page and a helper together tell the four callers apart.
+    second = {name: call for some in alike.values() for name, call in _find_rarest(some).items()}
+    labels: dict[str, str] = {}
+    for name, call in rarest.items():
+        chosen = {call, second[name]} if len(alike[call]) > 1 else {call}
+        labels[name] = " > ".join(dict.fromkeys(each for each in calls[name] if each in chosen))
+    return {name: label or _NO_CALLER for name, label in labels.items()}
+
+
+def _find_rarest(calls: _Calls) -> dict[str, str]:
+    """For each error, the call that the fewest other errors have. Among equally rare calls, the innermost one wins."""
+    counts = Counter(call for each in calls.values() for call in set(each))
+    return {
+        name: min(reversed(each), key=counts.__getitem__, default="") for name, each in calls.items()
+    }

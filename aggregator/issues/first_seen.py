@@ -27,8 +27,15 @@ def find_first_seen(
     group: str, known: _Known, services: ServiceFilter | None = None
 ) -> FirstSeen | None:
     """The first occurrence of a group and of those that are merged with it, in these services."""
+    _, _, shared = known
+    return date_groups(joined(shared, canonical(shared, group)), known, services)
+
+
+def date_groups(
+    groups: Collection[str], known: _Known, services: ServiceFilter | None = None
+) -> FirstSeen | None:
+    """Like `find_first_seen`, for exactly these groups."""
     ledger, _, shared = known
-    groups = joined(shared, canonical(shared, group))
     signatures = {name for each in groups for name in ledger.all_signatures_of(each)}
     counted = _find_counted(signatures, groups, known, None)
     recorded = _find_recorded(groups, shared)

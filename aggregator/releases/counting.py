@@ -42,8 +42,13 @@ class ReleaseCounter:
 
     def read_parts(self, group: str, service: str | None = None) -> Slowly[list[Part]]:
         """The counts of a canonical group within 30 days, in one service or in all services."""
+        return self.read_signatures(signatures_of(group, self._known), service)
+
+    def read_signatures(
+        self, signatures: Iterable[str], service: str | None = None
+    ) -> Slowly[list[Part]]:
         parts: list[Part] = []
-        for signature in signatures_of(group, self._known):
+        for signature in signatures:
             yield
             parts += parts_of(signature, self._known.ledger, self._known.history)
         return [part for part in parts if service in (None, part.service)]

@@ -8,6 +8,8 @@
 | known | any other error of this release |
 | not seen | it was frequent in the baseline, and has not occurred in this release |
 
+The callers of a joined bug are also judged one by one, so an old bug does not excuse a new or rising caller.
+
 The first three groups count against a release. There may be 100,000 errors, so the common case is answered from their
 catalog entries, and only the rest reads the disk.
 """
@@ -24,9 +26,16 @@ from aggregator.counts.summary import Kind
 from aggregator.counts.tally import OTHER, Tally, Total
 from aggregator.counts.trend import HOUR
 from aggregator.counts.writer import CRITICAL
+from aggregator.issues.callers import name_callers, sort_by_caller
 from aggregator.issues.due.verdict import find_hold, judge
-from aggregator.issues.first_seen import find_first_seen
-from aggregator.issues.knowledge import Knowledge, Policy, has_only_extension_errors, signatures_of
+from aggregator.issues.first_seen import date_groups, find_first_seen
+from aggregator.issues.knowledge import (
+    Knowledge,
+    Policy,
+    find_closing,
+    has_only_extension_errors,
+    signatures_of,
+)
 from aggregator.issues.life.baseline import Baseline, choose_baseline
 from aggregator.issues.life.deployments import Deployments
 from aggregator.issues.life.release_order import Release, ReleaseOrder, order_releases
@@ -38,8 +47,9 @@ from aggregator.releases.outages import Blame, OutageInRelease, OutageJudge
 from aggregator.releases.returns import has_inherited_return
 from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import canonical, joined, kinds
+from aggregator.state.callers import is_by_person
 from aggregator.state.links import Link
-from aggregator.state.lookups import find_link, runs_of
+from aggregator.state.lookups import callers_of, find_link, is_merged_by_person, runs_of
 from aggregator.steps import Slowly
 
 FREQUENT = 5  # With this many occurrences in the baseline, an error's absence is worth noting.
@@ -49,6 +59,7 @@ SHORTEST_PERIOD = 300.0  # A rate is taken over at least this many seconds.
 MUTED, OUTAGE, NO_ISSUE, EXTENSION = "muted", "outage", "no issue", "browser extension"
 UNCLEAR_OUTAGE, HELD = "unexplained outage", "held"
 _EXCUSES = {Blame.RELEASE: "", Blame.NOBODY: OUTAGE, Blame.UNCLEAR: UNCLEAR_OUTAGE}
+_DOUBTFUL = ("", UNCLEAR_OUTAGE, HELD)  # A rising error with any other reason is listed as known.
 
 
 class ErrorInRelease(NamedTuple):
@@ -59,11 +70,14 @@ class ErrorInRelease(NamedTuple):
     previous: int = 0  # These are its occurrences in the previous release.
     in_baseline: int = 0
     at_least: bool = False  # A sender has dropped repeats, so `occurrences` is a lower bound.
-    with_outage: int = 0  # These are the occurrences of all errors of its outage, which are one bug.
+    # These are the occurrences of all errors of its outage, or of all new callers of its bug.
+    with_outage: int = 0
     began_in: str = ""  # A new or returned error began in this release, if that is another release.
     surge: Surge | None = None
     is_critical: bool = False
     has_ended_program: bool = False
+    caller: str = ""  # If only one caller of `group` is meant, this is the name of that caller's error.
+    function: str = ""  # This function stands for that caller.
 
     def is_below(self, least: int) -> bool:
         """A critical error needs no minimum count, because a hang or a kill may be reported only once."""
@@ -159,9 +173,8 @@ class ReleaseReview:
             found = Changes((yield from self._find_new(release, entries)), [])
             found = found._replace(returned=(yield from self._find_returned(release, found.groups)))
             rising = yield from self._find_rising(release, entries, found.groups)
-            changes[release] = found._replace(
-                rising=rising, unclear=(yield from self._find_unclear(release))
-            )
+            found = found._replace(rising=rising, unclear=(yield from self._find_unclear(release)))
+            changes[release] = yield from self._add_callers(release, entries, found)
         return changes
 
     def compare(self, release: Release, changes: Changes) -> Slowly[OtherErrors]:
@@ -173,7 +186,10 @@ class ReleaseReview:
             canonical(self._known.shared, entry.group) for each in entries.values() for entry in each
         }
         others = OtherErrors([], [])
-        for group in groups - changes.groups:
+        wholes = {
+            each.group for each in (*changes.new, *changes.returned, *changes.rising) if not each.caller
+        }
+        for group in groups - wholes:
             parts = yield from self._counter.read_parts(group, release.service)
             own, in_previous, in_baseline = (
                 self._counter.count(parts, each.key if each else "")
@@ -269,7 +285,7 @@ class ReleaseReview:
                 release, own.selected, parts, baseline, self._counter.environment, self._now
             ):
                 error = yield from self._describe(group, release, own)
-                if error.ignored in ("", UNCLEAR_OUTAGE, HELD):
+                if error.ignored in _DOUBTFUL:
                     found.append(error._replace(surge=surge))
         return found
 
@@ -277,6 +293,75 @@ class ReleaseReview:
         """Whether all releases together may have had a surge, which can span two windows. It needs no disk."""
         windows = self._known.ledger.by_window(signatures_of(group, self._known))
         return max(windows.values(), default=0) >= LEAST / 2
+
+    def _add_callers(
+        self, release: Release, entries: Sequence[Entry], found: Changes
+    ) -> Slowly[Changes]:
+        """A caller is left out if the row of its whole bug already says the same."""
+        shared, new, rising = self._known.shared, [*found.new], [*found.rising]
+        if not callers_of(shared):
+            return found
+        merged = yield from keep(entries, lambda entry: len(joined(shared, entry.group)) > 1)
+        new_bugs = {each.group: each for each in found.new}
+        counted = {each.group for each in (*found.returned, *found.rising) if not each.ignored}
+        for group in sorted({canonical(shared, entry.group) for entry in merged}):
+            yield
+            if group in new_bugs and not new_bugs[group].ignored:
+                continue
+            callers = yield from self._judge_callers(group, release)
+            rising += [each for each in callers if each.surge and group not in counted]
+            fresh = [
+                each for each in callers if not each.surge and not (each.ignored and group in new_bugs)
+            ]
+            together = sum(each.occurrences for each in fresh if not each.ignored)
+            new += [each._replace(with_outage=max(each.with_outage, together)) for each in fresh]
+        return found._replace(new=new, rising=rising)
+
+    def _judge_callers(self, group: str, release: Release) -> Slowly[list[ErrorInRelease]]:
+        """The callers of a canonical group that are new or rising."""
+        shared, found = self._known.shared, list[ErrorInRelease]()
+        names = sort_by_caller(shared, group)
+        for caller, function in name_callers(shared, names).items():
+            # With a merge, a person has said that this error is the same as another one, so it is not judged alone.
+            if any(is_merged_by_person(shared, each) for each in names[caller]):
+                continue
+            if error := (yield from self._judge_caller(group, names[caller], release)):
+                found.append(error._replace(caller=caller, function=function))
+        return found
+
+    def _judge_caller(
+        self, group: str, names: list[str], release: Release
+    ) -> Slowly[ErrorInRelease | None]:
+        """`names` are the names of one caller, the oldest first."""
+        signatures = [each for name in names for each in self._known.ledger.all_signatures_of(name)]
+        parts = yield from self._counter.read_signatures(signatures, release.service)
+        own, baseline = self._counter.count(parts, release.key), self.find_baseline(release)
+        first = date_groups(names, self._known, release.service.__eq__) if own.total else None
+        if first is None:
+            return None
+        is_new = not _is_known(_Origin(first.release, frozenset(list_releases(parts))), baseline)
+        environment = self._counter.environment
+        surge = (
+            None
+            if is_new
+            else find_surge(release, own.selected, parts, baseline, environment, self._now)
+        )
+        if not is_new and not surge:
+            return None
+        is_accepted = self._is_accepted(group, names[0], first.at, release.service)
+        error = yield from self._describe(group, release, own, may_be_muted=is_accepted)
+        if is_new:
+            return error._replace(began_in=self._name_other(first.release, release))
+        return error._replace(surge=surge) if error.ignored in _DOUBTFUL else None
+
+    def _is_accepted(self, group: str, caller: str, first_seen: float, service: str) -> bool:
+        """Whether the caller had occurred when its bug was muted or declined. A later caller has only a copied mute."""
+        shared = self._known.shared
+        if (mute := shared.find(kinds.MUTE, caller)) and mute.value and is_by_person(mute):
+            return True
+        closing = find_closing(shared, group, self._policy.repository_of(service))
+        # GitHub's times have whole seconds.
+        return bool(closing and closing.meaning == "declined" and first_seen <= closing.at + 1)
 
     def _find_unclear(self, release: Release) -> Slowly[list[OutageInRelease]]:
         """An outage is accepted if it is muted, or if all of its errors are."""
@@ -348,8 +433,10 @@ class ReleaseReview:
         counted = self._counter.count(parts, release.key)
         return (yield from self._describe(group, release, counted)) if counted.total else None
 
-    def _describe(self, group: str, release: Release, counted: Counted) -> Slowly[ErrorInRelease]:
-        ignored = yield from self._why_ignored(group, release)
+    def _describe(
+        self, group: str, release: Release, counted: Counted, *, may_be_muted: bool = True
+    ) -> Slowly[ErrorInRelease]:
+        ignored = yield from self._why_ignored(group, release, may_be_muted=may_be_muted)
         if not ignored and counted.is_excluded:
             ignored = NO_ISSUE
         if not ignored and (yield from find_hold(group, self._known, self._policy)):
@@ -378,10 +465,10 @@ class ReleaseReview:
         ordered = sorted(outages, key=lambda each: (each.blame, each.name))
         self._outages[release] = {group: each for each in ordered for group in each.groups}
 
-    def _why_ignored(self, group: str, release: Release) -> Slowly[str]:
+    def _why_ignored(self, group: str, release: Release, *, may_be_muted: bool = True) -> Slowly[str]:
         outage = (yield from self._find_outages(release)).get(group)
         for name in (group, outage.name) if outage else (group,):
-            if (yield from self._is_muted(name, release.service)):
+            if may_be_muted and (yield from self._is_muted(name, release.service)):
                 return MUTED
         if outage and (excuse := _EXCUSES[outage.blame]):
             return excuse

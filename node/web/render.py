@@ -20,6 +20,7 @@ from aggregator.search.filters import ERROR_FILTERS
 from aggregator.text import plural, restore
 from node.api.schemas.errors import Series
 from node.api.words import answers as words
+from node.api.words import callers as caller_words
 from node.api.words import lifetime as lifetime_words
 from node.api.words import links as link_words
 from node.api.words import occurrences as occurrence_words
@@ -160,6 +161,7 @@ cast("Any", _templates).globals.update(
     occurrence_words=occurrence_words,
     pattern_words=pattern_words,
     release_words=release_words,
+    caller_words=caller_words,
     link_words=link_words,
     link=link,
     error_filters=ERROR_FILTERS,

@@ -3,7 +3,7 @@
 import math
 import re
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -13,7 +13,7 @@ from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import MUTED_WITH
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import Mute
-from aggregator.state.lookups import find_head
+from aggregator.state.lookups import find_head, is_merged_by_person
 from aggregator.text import plural, truncate
 
 FOREVER: Mute = {"until": "forever"}
@@ -90,7 +90,7 @@ def mute_groups(shared: SharedState, groups: Iterable[str], mute: Mute | None) -
 def _with_head(shared: SharedState, group: str, mute: Mute | None) -> Mute | None:
     """A caller whose mute does not name its head was muted alone, before the join was known."""
     head = find_head(shared, group)
-    return {**mute, MUTED_WITH: head} if mute and head else mute
+    return cast("Mute", {**mute, MUTED_WITH: head}) if mute and head else mute
 
 
 def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
@@ -98,7 +98,7 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
     first, whole = groups[0], joined(shared, groups[0])
     changes: list[Change] = []
     for other in groups[1:]:
-        if other not in whole:
+        if other not in whole or _is_only_joined(shared, first, other):
             whole |= joined(shared, other)
             changes.append(kinds.MERGE.change(first, other, value=True))
     mutes = [mute for each in groups if (mute := shared.read(kinds.MUTE, canonical(shared, each)))]
@@ -107,6 +107,12 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
             shared, whole, max(mutes, key=lambda each: (_is_endless(each), end_of(each)))
         )
     return changes and changes + _end_resolutions(shared, {canonical(shared, each) for each in groups})
+
+
+def _is_only_joined(shared: SharedState, first: str, other: str) -> bool:
+    """A person may merge a joined caller with an older name, so that the deploy check no longer takes it for new."""
+    callers = (each for each in (first, other) if find_head(shared, each))
+    return first != other and any(not is_merged_by_person(shared, each) for each in callers)
 
 
 def _end_resolutions(shared: SharedState, merging: set[str]) -> list[Change]:

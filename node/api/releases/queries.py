@@ -268,7 +268,9 @@ class ReleaseQueries(ErrorQueries):
         known, not_seen = ([], []) if wanted.brief else (yield from review.compare(release, changes))
         describe = partial(self._describe_group, release.service, hours)
         new = yield from describe(_ignore_rare(changes.new, least))
-        if titles := {each.name: each.title for each in new.errors if not each.ignored}:
+        if titles := {
+            each.name: each.title for each in new.errors if not each.ignored and not each.caller
+        }:
             namesakes = yield from review.find_namesakes(release, titles)
             new.errors[:] = [
                 replace(each, same_title=namesakes.get(each.name, "")) for each in new.errors
@@ -297,7 +299,7 @@ class ReleaseQueries(ErrorQueries):
             outline = yield from known_outline(each.group, self._known)
             rows.append(
                 ReleaseError(
-                    name=each.group,
+                    name=each.caller or each.group,
                     title=outline.title if outline else "",
                     count=each.occurrences,
                     rate=round(each.occurrences / hours.release, 3),
@@ -312,6 +314,8 @@ class ReleaseQueries(ErrorQueries):
                     began_in=each.began_in,
                     peak=each.surge.peak if each.surge else 0,
                     usual_peak=each.surge.usual if each.surge else 0,
+                    caller=each.function,
+                    caller_of=each.group if each.caller else "",
                 )
             )
         return ErrorGroup(rows, len(errors))
@@ -345,4 +349,4 @@ def _ignore_rare(errors: Iterable[ErrorInRelease], least: int) -> list[ErrorInRe
 
 
 def _rank(error: ErrorInRelease) -> tuple[bool, int, int, str]:
-    return bool(error.ignored), -error.occurrences, -error.in_baseline, error.group
+    return bool(error.ignored), -error.occurrences, -error.in_baseline, error.caller or error.group

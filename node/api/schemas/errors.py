@@ -233,6 +233,15 @@ class LinkRow(msgspec.Struct, frozen=True, kw_only=True):
     since_version: str = ""
 
 
+class CallerRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One of the errors that are joined because they fail alike in one function."""
+
+    name: str
+    head: str  # This is the error that it has joined. It is empty for that error itself.
+    function: str  # This function tells it from the other callers.
+    total: int  # These are its occurrences within 30 days.
+
+
 class Detail(OldRow, msgspec.Struct, frozen=True):
     """All that is known about one error."""
 
@@ -263,6 +272,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
         str, str
     ] = {}  # For the fault of a machine, these are the titles of the errors that it holds.
     links: list[LinkRow] = []  # The oldest comes first. `joined` has these names, too.
+    callers: list[CallerRow] = []  # The caller that was asked for comes first, then the most frequent.
 
 
 class Listed(msgspec.Struct, frozen=True):

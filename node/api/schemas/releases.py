@@ -67,6 +67,9 @@ class ReleaseError(msgspec.Struct, frozen=True, kw_only=True):
     same_title: str = ""  # This known error has the title of a new error.
     peak: int = 0  # A rising error occurred this often in the release's busiest 15 minutes.
     usual_peak: int = 0  # It occurred this often in the busiest 15 minutes or day of older releases.
+    # If the row counts only one caller of a joined bug, these are that caller's function and the name of the bug.
+    caller: str = ""
+    caller_of: str = ""
 
 
 class ErrorGroup(msgspec.Struct, frozen=True):

@@ -21,6 +21,7 @@ from node.api.schemas.releases import (
     ServiceRelease,
 )
 from node.api.words import releases as words
+from node.api.words.callers import describe_judged_caller
 from node.api.words.links import describe_link, explain_links, write_split_command
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
 from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
@@ -31,7 +32,7 @@ POLL = 1.0  # seconds between two questions of `--wait`
 RESTART = 60.0  # A wait lasts at most this many seconds longer if the node is restarting at its end.
 LINE = 80  # characters
 SHOWN = 20  # A group prints this many errors.
-HINTS = 5  # A verdict explains this many errors that began in another release or have a namesake.
+HINTS = 5  # A verdict explains this many errors that are callers, began elsewhere or have a namesake.
 FIGURES = {
     "Rising": ("TIMES", "PEAK", "PEAK BEFORE"),
     "Known": ("TIMES", "RATE", "RATE BEFORE"),
@@ -264,8 +265,9 @@ def _format_service(found: ServiceRelease) -> list[str]:
     ]
     hints = [
         _format_hints(each, found.summary.service)
-        for each in (*found.new.errors[:SHOWN], *found.returned.errors[:SHOWN])
-        if not each.ignored and (each.began_in or each.same_title)
+        for group in (found.new, found.returned, found.rising)
+        for each in group.errors[:SHOWN]
+        if not each.ignored and (each.began_in or each.same_title or each.caller)
     ]
     return [*parts, *filter(None, ["\n".join(hints[:HINTS]), _format_links(found)])]
 
@@ -290,6 +292,8 @@ def _format_hints(error: ReleaseError, service: str) -> str:
         if error.began_in
         else []
     )
+    if error.caller:
+        lines.append(_fill(f"{name} is {describe_judged_caller(error)}."))
     if namesake:
         lines.append(_fill(f"{name} has the same title as the known error {namesake}. {words.RENAMED}"))
         lines.append(f"  aggregator merge {namesake} {name}")
@@ -303,9 +307,8 @@ def _format_errors(group: ErrorGroup, figures: tuple[str, ...] | None) -> str:
         cells = words.list_figures(each)
         if not figures:
             cells = cells[0], f"#{each.issue.number}" if each.issue else "-"
-        rows.append(
-            (each.name[:NAME], *cells, f"[{each.ignored}] {each.title}" if each.ignored else each.title)
-        )
+        title = f"From {each.caller}: {each.title}" if each.caller else each.title
+        rows.append((each.name[:NAME], *cells, f"[{each.ignored}] {title}" if each.ignored else title))
     more = f"\nand {group.total - len(rows):,} more" if group.total > len(rows) else ""
     return table(("ERROR", *(figures or ("TIMES", "ISSUE")), "TITLE"), rows, "") + more
 

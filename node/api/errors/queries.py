@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.release_names import counted_release, is_same_release
 from aggregator.counts.trend import Part, Scope, parts_of
+from aggregator.issues.callers import list_callers
 from aggregator.issues.faults.machines import find_held_errors
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import known_total, signatures_of
@@ -24,7 +25,15 @@ from aggregator.records.sample import redact_again
 from aggregator.state import joined, kinds
 from aggregator.state.erasures import milliseconds
 from aggregator.state.links import Link
-from aggregator.state.lookups import list_links, list_names, pattern_of, patterns_of
+from aggregator.state.lookups import (
+    find_newest_name,
+    find_root,
+    has_callers,
+    list_links,
+    list_names,
+    pattern_of,
+    patterns_of,
+)
 from aggregator.state.outages import is_outage, outage_title
 from aggregator.steps import Slowly, finish
 from aggregator.text import rfc3339
@@ -46,6 +55,7 @@ from node.api.errors.timeline import (
 )
 from node.api.reader import Reader
 from node.api.schemas.errors import (
+    CallerRow,
     DecisionRow,
     Detail,
     ErrorFilter,
@@ -132,15 +142,16 @@ class ErrorList:
         await run_in_slices(self._known.ledger.renew_ranks())
 
     def _name_row(self, row: ErrorRow) -> ErrorRow:
-        """A shared row with the title of its outage, or under the name of its pattern or its original name."""
+        """A shared row with the title of its outage, or under its pattern's, its head's or its original name."""
         if row.outage and row.members > 1:
             return replace(row, title=outage_title(self._state, row.outage, row.title))
         pattern = row.pattern and pattern_of(self._state, row.group)
         if pattern:
             row = replace(row, signature=row.pattern, title=pattern.title)
-        elif links := list_links(self._state, row.group):
-            row = replace(row, signature=list_names(self._state, row.signature)[-1])
-            if len(joined(self._state, row.group)) == len(links) + 1:  # Nobody has merged it.
+        elif list_links(self._state, row.group) or has_callers(self._state, row.group):
+            row = replace(row, signature=find_root(self._state, row.signature))
+            roots = {find_root(self._state, each) for each in joined(self._state, row.group)}
+            if len(roots) == 1:  # No person has merged it, so it is shown as one error.
                 whole = finish(known_total(row.group, self._known))
                 row = replace(row, title=whole.title if whole else row.title, members=1)
         else:
@@ -179,10 +190,14 @@ class ErrorList:
         signatures, repository = signatures_of(group, self._known), verdicts[0].repository
         related = await run_in_slices(related_to(group, repository, self._known))
         first = self._known.ledger.all_signatures_of(named) if pattern_of(self._state, group) else ()
+        if callers := await self._list_callers(group, named):
+            first = self._known.ledger.all_signatures_of(
+                find_newest_name(self._state, named, signatures)
+            )
         all_links = list_links(self._state, group)
         unused = find_unused_names(all_links, self._known)
         links = [each for each in all_links if each.newer not in unused]
-        # A member of a pattern shows its own sample, and a renamed error shows its newest code.
+        # A member of a pattern and a caller show their own samples, and a renamed error shows its newest code.
         sampled = dict.fromkeys([*first, *(each.newer for each in reversed(links)), *signatures])
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
@@ -227,7 +242,15 @@ class ErrorList:
             and describe_lifetime(group, first_seen, parts, self._index, self._clock.now()),
             held=held,
             links=await run_in_slices(compare_links(links, linked, self._known)),
+            callers=callers,
         )
+
+    async def _list_callers(self, group: str, named: str) -> list[CallerRow]:
+        callers = await run_in_slices(list_callers(group, self._known))
+        if named != group:
+            asked = list_names(self._state, named)[-1]
+            callers.sort(key=lambda each: each.name != asked)
+        return [CallerRow(**each._asdict()) for each in callers]
 
     async def _list_held(self, _group: str, /) -> dict[str, str]:
         """Only a full node knows which errors a fault holds."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from aggregator import limits
-from node.api.schemas.errors import ErrorRow, Lifetime, LinkRow
+from node.api.schemas.errors import CallerRow, ErrorRow, Lifetime, LinkRow
 from node.api.schemas.patterns import PatternRow
 
 
@@ -45,17 +45,21 @@ def heading_row(
     )
 
 
-def fold_renamed(rows: Sequence[ErrorRow], links: Sequence[LinkRow]) -> list[ErrorRow]:
-    """One row for all names of an error, with its original name and the title of its newest name that still occurs."""
-    originals: dict[str, str] = {}
+def fold_renamed(
+    rows: Sequence[ErrorRow], links: Sequence[LinkRow], callers: Sequence[CallerRow] = ()
+) -> list[ErrorRow]:
+    """One row for all names and callers of an error.
+
+    It has the original name, and the title of the newest name that still occurs.
+    """
+    originals = {each.name: each.head for each in callers if each.head}
     for link in links:
         originals[link.name] = originals.get(link.continues, link.continues)
     by_name: dict[str, list[ErrorRow]] = {}
     for row in rows:
         by_name.setdefault(originals.get(row.signature, row.signature), []).append(row)
-    return [
-        _add_up(some, name) if name in originals.values() else some[0] for name, some in by_name.items()
-    ]
+    folded = set(originals.values())
+    return [_add_up(some, name) if name in folded else some[0] for name, some in by_name.items()]
 
 
 def _add_up(rows: list[ErrorRow], name: str) -> ErrorRow:

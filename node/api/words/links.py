@@ -54,6 +54,8 @@ def list_link_facts(links: Sequence[LinkRow], label: str = "Renamed") -> list[tu
 
 
 def list_merged(detail: Detail) -> list[str]:
-    """The groups that share the error's issue for another reason than a link."""
-    newer = {each.name for each in detail.links}
-    return [name for name in detail.joined if name not in newer]
+    """The groups that share the error's issue for another reason than a link or a join of callers."""
+    automatic = {each.name for each in detail.links} | {
+        each.name for each in detail.callers if each.head
+    }
+    return [name for name in detail.joined if name not in automatic]

@@ -12,7 +12,8 @@ from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import list_context, trace
 from aggregator.redact import redact_strictly
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
-from node.api.schemas.errors import Detail, LinkRow
+from node.api.schemas.errors import CallerRow, Detail, LinkRow
+from node.api.words import callers as caller_words
 from node.api.words.answers import change_text, literal, reason_text, share_texts
 from node.api.words.code import code_facts
 from node.api.words.heading import fold_renamed
@@ -51,7 +52,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True, all_frames: bo
         return (
             f"The node has no counts of {exact_span(detail.group)}.\n\n{_list_facts(pattern)}".rstrip()
         )
-    rows = fold_renamed(detail.errors, detail.links)
+    rows = fold_renamed(detail.errors, detail.links, detail.callers)
     row = heading_row(rows, detail.pattern, detail.title, detail.lifetime)
     others = [each for each in rows if detail.title or each.signature != row.signature]
     others.sort(key=lambda each: -each.total)
@@ -88,6 +89,8 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True, all_frames: bo
         f"## {exact_span(restore(row.title))}",
         _list_facts(facts),
     ]
+    if detail.callers:
+        parts.append(_describe_callers(detail.callers))
     if shown:
         record = _redact_source(shown[0])
         stack = trace(record if all_frames else fold_library_frames(record))
@@ -122,6 +125,21 @@ def _redact_source(record: ErrorRecord) -> ErrorRecord:
 def _describe_link(link: LinkRow) -> str:
     text = ". ".join([describe_link(link), *list_changes(link)])
     return f"{exact_span(text)}. To undo this: `{write_split_command(link)}`"
+
+
+def _describe_callers(callers: list[CallerRow]) -> str:
+    shown = callers[: caller_words.SHOWN]
+    lines = [
+        f"- {exact_span(each.function)}: {how_often(each.total)}. "
+        f"To separate it: `{caller_words.write_split_command(each)}`"
+        for each in shown
+    ]
+    if more := len(callers) - len(shown):
+        lines.append(f"- and {more:,} more")
+    explanation = f"{caller_words.EXPLANATION.capitalize()}."
+    return "\n\n".join(
+        ["### Callers", explanation, "\n".join(lines), *caller_words.explain_heads(callers)]
+    )
 
 
 def _list_facts(facts: list[tuple[str, str]]) -> str:

@@ -9,6 +9,7 @@ from aggregator.counts.affected import users
 from aggregator.counts.release_names import shorten_release
 from aggregator.text import plural
 from node.api.schemas.errors import (
+    CallerRow,
     Detail,
     ErrorRow,
     Lifetime,
@@ -16,6 +17,7 @@ from node.api.schemas.errors import (
 )
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import PatternRow
+from node.api.words import callers as caller_words
 from node.api.words.answers import (
     NAME,
     ago,
@@ -108,7 +110,9 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     elif detail.pattern:
         parts = pattern_texts(detail.pattern, detail.errors, detail.lifetime)
     else:
-        parts = [error_text(row) for row in fold_renamed(detail.errors, detail.links)]
+        parts = [error_text(row) for row in fold_renamed(detail.errors, detail.links, detail.callers)]
+    if detail.callers:
+        parts.append(format_callers(detail.callers))
     if detail.links:
         parts.append(fields(wrap_fields(list_link_facts(detail.links))))
     if detail.held:
@@ -167,6 +171,18 @@ def pattern_texts(
         more = f"\nand {len(members) - MEMBERS:,} more; --json lists all" if members[MEMBERS:] else ""
         parts.append(table(("MERGED", "TIMES", "TITLE"), cells, "") + more)
     return parts
+
+
+def format_callers(callers: Sequence[CallerRow]) -> str:
+    shown = callers[: caller_words.SHOWN]
+    rows = [(caller_words.write_split_command(each), f"{each.total:,}", each.function) for each in shown]
+    lines = [
+        f"{paint('Callers', BOLD)}: {caller_words.EXPLANATION}",
+        table(("TO SEPARATE IT", "TIMES", "CALLER"), rows, ""),
+    ]
+    if more := len(callers) - len(shown):
+        lines.append(f"and {more:,} more; --json lists all")
+    return "\n".join([*lines, *caller_words.explain_heads(callers)])
 
 
 def outage_text(rows: Sequence[ErrorRow], title: str = "") -> str:

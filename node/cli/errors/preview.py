@@ -36,7 +36,7 @@ from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import Detail, ErrorRow, LinkRow
+from node.api.schemas.errors import CallerRow, Detail, ErrorRow, LinkRow
 from node.api.schemas.issues import Planned
 from node.api.schemas.patterns import MatchRequest, PatternRow
 from node.api.schemas.rules import RuleRow
@@ -46,6 +46,7 @@ from node.api.words.links import list_link_facts
 from node.api.words.patterns import pattern_steps
 from node.api.words.rules import describe_rule, rule_facts
 from node.cli.command import PROBLEM, Answer, Cli, Usage
+from node.cli.errors.detail import format_callers
 from node.cli.running.operate import planned_text
 from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.cli.tables import fields, wrap_fields
@@ -70,6 +71,7 @@ class Explained(OldExplained, msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""  # why a line is not a record
     rules: list[RuleRow] = []
     links: list[LinkRow] = []
+    callers: list[CallerRow] = []
 
 
 class Previewed(msgspec.Struct, frozen=True, kw_only=True):
@@ -132,8 +134,8 @@ def explain_detail(detail: Detail, name: str = "") -> Answer:
     if detail.lifetime and not detail.errors:
         state = f"It has not occurred for more than {KEPT_DAYS} days, so no occurrence is stored."
         explained = replace(explained, steps=[("error", detail.group), ("state", state)])
-    if detail.links:
-        explained = replace(explained, group=detail.group, links=detail.links)
+    if detail.links or detail.callers:
+        explained = replace(explained, group=detail.group, links=detail.links, callers=detail.callers)
     explained = replace(explained, rules=detail.rules)
     return Answer(replace(explained, decision=detail.errors, pattern=detail.pattern), explained_text)
 
@@ -205,7 +207,8 @@ def explain_record(record: ErrorRecord | BadRecord) -> Answer:
 
 
 def explained_text(explained: Explained) -> str:
-    rows, pattern = fold_renamed(explained.decision, explained.links), explained.pattern
+    rows = fold_renamed(explained.decision, explained.links, explained.callers)
+    pattern = explained.pattern
     severity = [("severity", explained.severity)] if explained.severity else []
     parts = [fields([*explained.steps, *severity, *wrap_fields(pattern_steps(pattern))])]
     for row in [heading_row(rows, pattern)] if pattern and rows else rows:
@@ -218,6 +221,8 @@ def explained_text(explained: Explained) -> str:
             *wrap_fields([*places, ("state", reason_text(row))]),
         ]
         parts.append(fields([*facts, *issues]))
+    if explained.callers:
+        parts.append(format_callers(explained.callers))
     if explained.links:
         parts.append(fields(wrap_fields(list_link_facts(explained.links, "renamed"))))
     if explained.rules:

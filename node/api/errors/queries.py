@@ -201,6 +201,8 @@ class ErrorList:
         sampled = dict.fromkeys([*first, *(each.newer for each in reversed(links)), *signatures])
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
+        if callers and named != group and not opened:  # The newest release may have only other callers.
+            records = await self._read_samples(first) or records
         linked = await self._read_linked_samples(links)
         records += [] if opened else [each for each in linked.values() if each not in records]
         # redaction keeps the first items of a list, but the last log lines matter most

@@ -120,7 +120,7 @@ def explain_detail(detail: Detail, name: str = "") -> Answer:
     signature = detail.errors[0].signature if detail.errors else detail.group
     explained = Explained(signature=signature, group=detail.group)
     if detail.records:
-        records = detail.records if detail.links else detail.records[:1]
+        records = detail.records if detail.links or detail.callers else detail.records[:1]
         options = [explain_record(msgspec.convert(each, ErrorRecord)).value for each in records]
         explained = next((each for each in options if each.signature.startswith(name)), options[0])
     if detail.pattern:  # the sample's own name may have no counts

@@ -406,6 +406,7 @@ async def test_new_bug_is_one_row_and_its_return_fails_a_release(node):
 
 async def test_show_explain_and_markdown_list_each_caller_with_its_command(node):
     names = await node.fail(*PAGES[:3])
+    await node.fail("cart", release="1.1")
     detail = await Queries(node.services).show(names[2])
     explained = explain_detail(detail, names[2]).value
     assert (explained.signature, explained.group) == (names[2], names[0])

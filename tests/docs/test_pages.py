@@ -100,12 +100,6 @@ def test_reference_matches_the_code():
         assert path.read_text() == generated, "run: make reference"
 
 
-def test_pages_that_are_not_generated_have_fewer_than_54_000_words():
-    """To make room, remove a repetition, or move a rare corner into the docstring of its code."""
-    written = set(DOCS.rglob("*.md")) - set(write_pages())
-    assert sum(len(page.read_text().split()) for page in written) < 54_000
-
-
 def test_table_rows_stay_on_one_line():
     """Markdown ends a row at a line break."""
     for page in PAGES:

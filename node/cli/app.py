@@ -282,7 +282,7 @@ def add_decisions(verbs: Verbs) -> None:
     verb = verbs.add(
         "split",
         "triage.patterns.split",
-        "undo `merge` or a link, end a pattern, or take an error out of it",
+        "undo `merge` or a link, separate a caller, or end a pattern",
     )
     verb.text("name", ERROR, metavar="ERROR")
     verb.text(

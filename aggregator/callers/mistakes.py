@@ -1,4 +1,4 @@
-"""Recognises the errors that the failing function is usually to blame for, whoever has called it.
+"""Recognises the errors whose cause is usually in the failing function, and not in its caller.
 
 A *mistake* is an exception that the language raises for wrong code, such as a `KeyError`. A program raises other
 exceptions on purpose, often because of its caller. The panics of Go and Rust are left out, because their messages do

@@ -1,10 +1,12 @@
 """The callers of one faulty function are one error. The real services run in memory."""
 
 import random
+from types import SimpleNamespace
 
 import pytest
 import trio
 from msgspec.structs import replace
+from starlette.requests import Request
 
 from aggregator.callers import joining, mistakes
 from aggregator.issues.callers import list_callers
@@ -22,6 +24,8 @@ from node.cli.errors.preview import explain_detail, explained_text
 from node.cli.errors.releases import _format_verdict
 from node.store.store import read_newest_samples, remove_samples, write_sample
 from node.tasks.callers import PATIENCE
+from node.web import pages
+from node.web.render import render
 from tests.integration.counted import content
 from tests.integration.whole_filer import WholeFiler
 from tests.refactorings import make_failure
@@ -38,10 +42,10 @@ def bug(page, via="", module="money", kind="KeyError", message="'gross'", **fiel
 
 
 class Node(WholeFiler):
-    async def fail(self, *pages, release="1.0", count=1, **fields):
+    async def fail(self, *views, release="1.0", count=1, **fields):
         """The pages fail one after the other. Returns the names of their errors."""
         names = []
-        for page in pages:
+        for page in views:
             self.clock.time += 1
             names += await self.send(bug(page, **fields), release=release, count=count)
         await self.renames.catch_up()
@@ -169,14 +173,14 @@ async def test_callers_share_one_threshold_one_notification_and_one_row(node):
 
 
 async def test_200_callers_cost_no_more_requests_than_one_caller():
-    async def count_requests(pages):
+    async def count_requests(views):
         node, calls = await Node().start(), []
 
         async def record(call):
             calls.append(call)
 
         node.github.before = record
-        for some in (pages[:3], pages[3:20], pages[20:]):
+        for some in (views[:3], views[3:20], views[20:]):
             await node.send(*map(bug, some), count=1)
             await node.file(then=2 * HOUR)
         assert node.open() == [1]
@@ -287,6 +291,23 @@ async def test_new_caller_stays_quiet_until_it_is_split(node, state):
     await node.file()
     assert node.open() == [1 if state == "muted" else 2]
     assert joined(node.known.shared, head) == {head, quiet}
+
+
+@pytest.mark.parametrize("has_issue", [True, False])
+@pytest.mark.parametrize(
+    "actions", ["resolve", "resolve unresolve", "forget", "mute", "mute unmute", "refile"]
+)
+async def test_order_about_one_caller_separates_nothing(node, actions, has_issue):
+    names = await node.fail(*PAGES[:3])
+    if has_issue:
+        await node.file()
+    for action in actions.split():
+        await node.order(action, names[1])
+        await node.file()
+    await node.fail("cart", "search", release="1.1")
+    await node.file()
+    assert joined(node.known.shared, names[0]) == set(names)
+    assert canonical(node.known.shared, names[1]) == names[0]
 
 
 async def test_each_split_undoes_one_kind_of_merge(node):
@@ -416,3 +437,16 @@ async def test_show_explain_and_markdown_list_each_caller_with_its_command(node)
             assert any(f"views.{page}" in line and command in line for line in text.splitlines())
         assert f"The others have joined {names[0][:11]}" in text
     assert (detail_text(detail).count("Severity"), "Merged with" in detail_text(detail)) == (1, False)
+
+
+@pytest.mark.long
+async def test_web_page_lists_the_callers_with_their_commands(node):
+    names = await node.fail(*PAGES[:3])
+    detail = await Queries(node.services).show(names[0])
+    client = SimpleNamespace(show=lambda *_, brief: detail, pulls=list)
+    scope = {"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []}
+    request = Request(scope | {"path_params": {"name": names[0]}})
+    page = render(pages.error(client, request), request, "read").body.decode()
+    card = page.partition('id="callers"')[2].partition("</section>")[0]
+    assert all(f"aggregator split {each[:11]}" in card for each in names)
+    assert ("views.account" in card, "with one issue" in page) == (True, False)

@@ -53,6 +53,7 @@ class CallerJoiner:
         self._index = MistakeIndex()
         self._places = set[str]()  # These are the related keys of the errors in the index.
         self._read = set[str]()  # These signatures do not wait for a sample any more.
+        self._uncounted = set[str]()  # The samples of these signatures arrived before their counts.
         self._deadlines: dict[str, float] = {}  # elapsed seconds, by signature without a sample
         self._uncompared: dict[str, float] = {}  # elapsed seconds at the last change, by signature
         self._changed = set[str]()  # These signatures have changed during the present comparison.
@@ -115,11 +116,13 @@ class CallerJoiner:
             await self.correct()
 
     def prune(self) -> None:
+        """A sample is read only once, so an error whose counts are still on their way stays until the next pruning."""
         summaries = self._known.ledger.summaries
-        self._index.keep(summaries)
-        self._read.intersection_update(summaries)
+        kept, self._uncounted = summaries.keys() | self._uncounted, set[str]()
+        self._index.keep(kept)
+        self._read.intersection_update(kept)
         self._places.intersection_update(each.related_key for each in summaries.values())
-        self._uncompared = {name: at for name, at in self._uncompared.items() if name in summaries}
+        self._uncompared = {name: at for name, at in self._uncompared.items() if name in kept}
         self._changed.clear()
 
     def _find_corrections(self) -> Slowly[list[Decision]]:
@@ -200,6 +203,8 @@ class CallerJoiner:
             return
         if summary := self._known.ledger.summaries.get(sample.signature):
             self._places.add(summary.related_key)
+        else:
+            self._uncounted.add(sample.signature)
         if self._index.add(sample.signature, mistake):
             # The first error of a key has not needed a comparison so far, but it may now join the second one.
             names = self._index.find(mistake.key)

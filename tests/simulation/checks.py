@@ -10,7 +10,7 @@ from aggregator.state import canonical
 from aggregator.state.outages import outage_of
 from aggregator.steps import finish
 from tests.simulation.github import BOT, VirtualGitHub
-from tests.simulation.truth import NOISE, Commit, Truth, error_of
+from tests.simulation.truth import CALLS, NOISE, Commit, Truth, error_of
 from tests.unit.factories import name
 
 if TYPE_CHECKING:
@@ -242,6 +242,7 @@ def all_are_filed(node: "SimNode", github: VirtualGitHub, numbers: set[int]) -> 
     }
     muted = {r.subject for r in node.known.shared.decisions("mute")}
     filed = {group: number for group, number in filed.items() if error_of(group) != NOISE}
+    filed = {group: number for group, number in filed.items() if group not in CALLS}
     want = {name(n) for n in numbers} - muted
     filed = {group: number for group, number in filed.items() if group not in muted}
     filed = {group: number for group, number in filed.items() if group not in github.touched}

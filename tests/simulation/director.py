@@ -19,6 +19,7 @@ from tests.simulation.checks import horizon_of
 from tests.simulation.client import SimClient
 from tests.simulation.disk import Disk
 from tests.simulation.github import Faults, VirtualGitHub
+from tests.simulation.mistakes import Call, sign_call
 from tests.simulation.network import Weather, Wires
 from tests.simulation.node import WINDOW, Arm, SimNode
 from tests.simulation.plan import CALLERS, Step
@@ -113,6 +114,11 @@ class Director:
         """The noisy statement logs the name of user `what`."""
         user = int(step.what)
         self._client(step).submit(declined(user, count=int(step.amount)), signature_of(user))
+
+    def call(self, step: Step) -> None:
+        """A faulty function fails for the caller `what`."""
+        call = Call.parse(step.what)
+        self._client(step).submit(call.make_record(count=int(step.amount)), sign_call(call))
 
     def report(self, step: Step) -> None:
         database = int(step.what) // CALLERS
@@ -212,6 +218,9 @@ class Director:
     def mute(self, step: Step) -> None:
         """An operator mutes an error, if the chosen node runs."""
         self._node(step).rule("mute", name(int(step.amount)), {"until": "forever"})
+
+    def mute_caller(self, step: Step) -> None:
+        self._node(step).mute_joined(sign_call(Call.parse(step.what)))
 
     # The network.
 

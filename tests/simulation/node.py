@@ -18,6 +18,7 @@ from aggregator.cluster.membership import sign_ban
 from aggregator.github import Call, Failure, NotSent, ReadRights, Unsure
 from aggregator.issues.due.verdict import Knowledge
 from aggregator.issues.task import Outcome
+from aggregator.issues.triage.orders import FOREVER, mute_groups
 from aggregator.reason import Reason
 from node.app import TICK_DELAY
 from node.cluster.service import Cluster, Membership
@@ -30,6 +31,7 @@ from node.github.access import GitHubAccess
 from node.github.token import GitHubToken, TokenKind
 from node.ingest.batcher import Batcher
 from node.patterns.service import PatternService
+from node.roles.full import _describe_readiness  # pyright: ignore[reportPrivateUsage]
 from node.store import Operation, Store, StoreError, Trouble
 from node.store.counts import CountStore
 from node.store.state import StateStore
@@ -105,6 +107,9 @@ class SimNode:
         self.started = 0.0  # start time of this process
         self.is_newcomer = False  # it joins with an invitation
         self.may_leave = False  # it runs the services that a clean stop needs
+        self.hears_fleet = (
+            False  # If it is true, the node joins callers only after it has heard its fleet.
+        )
         self.is_dismissed = False  # its programs have ended, and it never starts again
         self.has_handed_over = False  # its last process stopped, and a neighbour confirmed its pages
         self.off_until = 0.0
@@ -204,7 +209,7 @@ class SimNode:
         access = GitHubAccess(settings, self)
         access.token = TOKEN
         access.github = cast("GitHub", Account(self))
-        others = OtherNodes()
+        others, readiness = OtherNodes(), FleetReadiness()
         if self.wires:
             self.network = VirtualNetwork(self.wires, self)
             membership = Membership(
@@ -217,7 +222,9 @@ class SimNode:
             counts.on_samples(cluster.samples.add)
             state.on_commit(cluster.gossip.add_state)
             await nursery.start(cluster.run)
-            if self.may_leave:
+            if self.hears_fleet:
+                readiness = _describe_readiness(cluster, cast("Any", None))
+            if self.may_leave or self.hears_fleet:
                 counts.on_pages(cluster.handover.add_pages)
                 await state.publish_machine_name()
                 self._attending = await nursery.start(self._attend)
@@ -226,7 +233,7 @@ class SimNode:
         self.issues = IssueService(context, known, state, others, access, KEY)
         self.issues.on_outcomes(self._on_outcomes)
         patterns = PatternService(known, state, store, self)
-        renames = RenameService(known, state, self, patterns, FleetReadiness())
+        renames = RenameService(known, state, self, patterns, readiness)
         self.issues.before_run(renames.wait_compared)
         self.issues.postpone(renames.is_awaited)
         self.batcher = Batcher(store, counts, self, self.config.client, naming=patterns)
@@ -273,6 +280,19 @@ class SimNode:
             with suppress(StoreError):
                 await self.state.decide(kind, subject, value)
                 self.truth.orders.add((kind, subject))
+
+        self.process.call(decide)
+
+    def mute_joined(self, signature: str) -> None:
+        """An operator mutes this error and all that are joined with it, if the node has counted the error."""
+
+        async def decide() -> None:
+            if signature not in self.known.ledger:
+                return
+            changes = mute_groups(self.known.shared, [signature], FOREVER)
+            with suppress(StoreError):
+                await self.state.decide_for_operator("mute", signature, changes)
+                self.truth.orders.update((kind, subject) for kind, subject, _ in changes)
 
         self.process.call(decide)
 

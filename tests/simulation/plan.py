@@ -9,9 +9,12 @@ from collections.abc import Callable
 
 import msgspec
 
+from tests.simulation.mistakes import DIRECT, OUTER, Call
+
 ERRORS = 6  # number of different errors
 CALLERS = 100  # from this number on, each hundred errors call one database
 NOISY_USERS = 40  # their errors fit one page, together with all others
+FAULTY_FUNCTIONS = 3
 NAMES = ("alice", "bob", "carol", "dave", "erin")
 WORKERS = ("worker-a", "worker-b", "worker-c", "worker-d")
 HOUR = 3600.0  # seconds
@@ -250,6 +253,27 @@ def noisy(seed: int) -> Plan:
     return Plan(seed, plan.nodes, 20, tuple(sorted(steps, key=lambda step: step.at)), workers=workers)
 
 
+def callers(seed: int) -> Plan:
+    """Faulty functions fail for several callers while the fleet is split, and operators mute some of the callers."""
+    draw = random.Random(f"callers {seed}")
+    faults = [crash, crash, sleep, full, restart, weather, github, clock]
+    plan = drawn(seed, draw, draw.randint(2, 4), faults, draw.randint(0, 6))
+    nodes, steps = plan.nodes, list(plan.steps)
+    for function in range(FAULTY_FUNCTIONS):
+        began, seconds = 400 + 1300 * function + draw.uniform(0, 400), draw.choice([5.0, 300.0, 1200.0])
+        aside = " ".join(draw.sample(nodes, len(nodes) // 2))
+        steps.append(Step(began - draw.uniform(0, 50), "cut", aside, "", draw.choice([200.0, 1000.0])))
+        # The last outer caller is reserved for `further_callers_get_no_issue`.
+        for direct in draw.sample(range(len(DIRECT)), draw.choice([1, 2, 3, 4, 5])):
+            for outer in draw.choices(range(len(OUTER) - 1), k=draw.randint(1, 3)):
+                who, call = draw.choice(nodes), str(Call(function, direct, outer))
+                at = began + draw.uniform(0, seconds)
+                steps.append(Step(at, "call", f"{who}/0", call, 0, draw.choice([1, 1, 1, 3])))
+                if draw.random() < 0.1:
+                    steps.append(Step(at + draw.choice([1.0, 30.0, 150.0]), "mute_caller", who, call))
+    return Plan(seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)))
+
+
 Fault = Callable[[random.Random, tuple[str, ...], float], Step]
 
 
@@ -279,6 +303,7 @@ SCENARIOS = {
     "generations": generations,
     "light": light,
     "noisy": noisy,
+    "callers": callers,
 }
 
 

@@ -43,7 +43,7 @@ from tests.unit.factories import name
 
 
 def sign(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]:
-    """Errors have numbers instead of signatures, so that a timeline can be read. The noisy statement has none."""
+    """Errors have numbers instead of signatures, so that a timeline can be read. Errors of a service have none."""
     signed, described = yield from sign_and_describe(record)
     if record.service:
         return signed, described

@@ -8,14 +8,14 @@ from msgspec.structs import replace
 
 from aggregator.github import read_issue_marker
 from node.config.values import Duration
-from tests.simulation import checks
+from tests.simulation import callers, checks
 from tests.simulation.director import Director, Stage
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import Wires
 from tests.simulation.node import WINDOW, SimNode
 from tests.simulation.plan import SCENARIOS, Plan
 from tests.simulation.replaced import replaced
-from tests.simulation.truth import NOISE, Truth
+from tests.simulation.truth import CALLS, NOISE, Truth, error_of
 from tests.simulation.world import START, World
 
 THRESHOLD = 3
@@ -58,6 +58,7 @@ def make(plan: Plan) -> Stage:
             node.config, bundle=replace(node.config.bundle, lookback=Duration(plan.lookback))
         )
         node.may_leave = any(step.kind in ("replace", "away") for step in plan.steps)
+        node.hears_fleet = any(step.kind == "call" for step in plan.steps)
         if any(step.kind == "away" for step in plan.steps):  # a ring with two gaps would fall apart
             node.neighbours = sorted(set(plan.nodes) - {name})
         stage.nodes[name] = node
@@ -103,13 +104,21 @@ async def _perform(stage: Stage, plan: Plan) -> None:
     every(world, WINDOW / 3, lambda: during(stage))
     await world.run(START + plan.trouble)
     director.heal()
-    last = world.now + LONGEST
-    while world.now < last and not quiet(stage):
-        await world.run(world.now + WINDOW)
+    await _wait_quiet(stage)
     await world.run(world.now + WINDOW + 120)  # one more tick must change nothing
     in_the_end(stage)
+    if callers.list_bugs(stage.truth):
+        await callers.further_callers_get_no_issue(stage, THRESHOLD)
+        await _wait_quiet(stage)
+        in_the_end(stage)
     if plan.workers:
         await stage.workforce.leaves_nothing_behind()
+
+
+async def _wait_quiet(stage: Stage) -> None:
+    last = stage.world.now + LONGEST
+    while stage.world.now < last and not quiet(stage):
+        await stage.world.run(stage.world.now + WINDOW)
 
 
 def every(world: World, seconds: float, check: Callable[[], None]) -> None:
@@ -152,6 +161,7 @@ def in_the_end(stage: Stage) -> None:
     for node in nodes:
         checks.all_are_filed(node, stage.github, due)
         checks.noise_is_one_error(node, stage.github)
+    callers.callers_are_joined(stage, THRESHOLD)
     if stage.workforce.workers:
         stage.workforce.all_is_delivered()
         stage.workforce.issues_have_stack_traces()
@@ -161,7 +171,10 @@ def in_the_end(stage: Stage) -> None:
 def due_numbers(stage: Stage) -> set[int]:
     """The errors that all nodes count often enough to be due. In long plans, each report is enough for that."""
     counts = checks.all_counts_of(next(iter(stage.nodes.values())), forged=True)
-    return {int(error, 16) for error, count in counts.items() if count >= THRESHOLD and error != NOISE}
+    apart = {NOISE, *map(error_of, CALLS)}  # These errors have checks of their own.
+    return {
+        int(error, 16) for error, count in counts.items() if count >= THRESHOLD and error not in apart
+    }
 
 
 class Job(NamedTuple):

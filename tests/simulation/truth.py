@@ -7,16 +7,24 @@ be sent and counted again. Both exceptions are noted when they happen, and no ot
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from itertools import product
 from typing import NamedTuple
 
 from aggregator.counts.page import PageKey
 from aggregator.state.patterns import is_pattern
 from tests.noisy import signature_of
-from tests.simulation.plan import NOISY_USERS
+from tests.simulation.mistakes import DIRECT, OUTER, Call, sign_call
+from tests.simulation.plan import FAULTY_FUNCTIONS, NOISY_USERS
 
 # All messages of the noisy statement count as this one error. Its number is negative, so no other error can have it.
 NOISE = "-1"
 NOISY_SIGNATURES = frozenset(map(signature_of, range(NOISY_USERS)))
+# The callers of faulty functions have real signatures. Each counts as an error with a number from 800 on.
+CALLS = {
+    sign_call(Call(*each)): Call(*each)
+    for each in product(range(FAULTY_FUNCTIONS), range(len(DIRECT)), range(len(OUTER)))
+}
+_CALL_ERRORS = {name: f"{number:032x}" for number, name in enumerate(CALLS, 800)}
 
 
 class Commit(NamedTuple):
@@ -28,7 +36,9 @@ class Commit(NamedTuple):
 
 def error_of(name: str) -> str:
     """The error of a signature or group, whatever its version."""
-    return NOISE if is_pattern(name) or name in NOISY_SIGNATURES else name[3:]
+    if is_pattern(name) or name in NOISY_SIGNATURES:
+        return NOISE
+    return _CALL_ERRORS.get(name, name[3:])
 
 
 class Truth:

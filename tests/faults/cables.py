@@ -3,13 +3,20 @@
 from tests.faults.scene import TAKEOVER_AGE, Scene
 
 
-async def partition(scene: Scene) -> None:
+async def partition(scene: Scene, with_shared_bug: bool = False) -> None:
     """Cut the fleet into two sides for longer than the takeover age. Each side elects a filer and files."""
     order = scene.draw.sample(scene.names, len(scene.names))
     size = scene.draw.randrange(1, len(order))
     scene.wires.cut(order[:size], order[size:])
+    if with_shared_bug:
+        scene.report_shared_bug(order[0], order[-1])
     await scene.while_(TAKEOVER_AGE, 3.0 * TAKEOVER_AGE)
     scene.wires.heal()
+
+
+async def partition_callers(scene: Scene) -> None:
+    """During a partition, each side also sees different callers of one faulty function."""
+    await partition(scene, with_shared_bug=True)
 
 
 async def flap(scene: Scene) -> None:

@@ -82,7 +82,7 @@ GROUPS: Mapping[str, Group] = {
     ),
     "wires": Group(
         (
-            Fault("partition", cables.partition),
+            Fault("partition", cables.partition_callers),
             Fault("flapping", cables.flap),
             Fault("asymmetric", cables.asymmetric),
             Fault("unplugged", cables.unplug, needs="namespaces"),
@@ -93,7 +93,7 @@ GROUPS: Mapping[str, Group] = {
     ),
     "eight": Group((Fault("mixed-8", mixed(3)),), nodes=NAMES),
     "relays": Group(
-        (Fault("delay", cables.delay), Fault("partition-relays", cables.partition)), relays=True
+        (Fault("delay", cables.delay), Fault("partition-relays", cables.partition_callers)), relays=True
     ),
     "weak": Group(
         (Fault("weak-candidate", claims.weak_candidate),),

@@ -9,7 +9,8 @@ from collections import Counter
 import trio
 
 from tests.fleet.fleet import FleetNode, name
-from tests.sender import Disconnected, Sender, error, new_session
+from tests.sender import Disconnected, Map, Sender, error, new_session
+from tests.simulation.mistakes import Call, sign_call
 
 BATCH = 50  # records that are sent without waiting for an answer
 ANSWER = 3.0  # seconds to wait for an answer before reconnecting; the node may be frozen
@@ -23,15 +24,15 @@ class Program:
         # refused records by reason; they are not counted, and the node did not acknowledge them
         self.refused: Counter[str] = Counter()
         self._node, self._session = node, new_session()
-        self._reported: list[int] = []
+        self._reported: list[int | Call] = []
         self._refused: set[int] = set()  # indexes in the list
         self._acknowledged = 0
         self._before = 0  # number of settled records when this session began
         self._more = trio.Event()
 
-    def report(self, *numbers: int) -> None:
-        """Report one occurrence of each of these errors."""
-        self._reported += numbers
+    def report(self, *errors: int | Call) -> None:
+        """Report one occurrence of each of these numbered errors or callers of a faulty function."""
+        self._reported += errors
         self._more.set()
 
     @property
@@ -42,7 +43,7 @@ class Program:
     def counts(self) -> Counter[str]:
         """Counts of acknowledged records, without refused ones, by signature."""
         taken = self._reported[: self._acknowledged]
-        return Counter(name(number) for place, number in enumerate(taken) if place not in self._refused)
+        return Counter(_sign(each) for place, each in enumerate(taken) if place not in self._refused)
 
     async def run(self) -> None:
         while True:
@@ -75,7 +76,7 @@ class Program:
     def _send(self, sender: Sender) -> None:
         first, last = self._acknowledged, min(self._acknowledged + BATCH, len(self._reported))
         rows = enumerate(self._reported[first:last], first - self._before + 1)
-        sender.send(*({"seq": seq, **error(number)} for seq, number in rows))
+        sender.send(*({"seq": seq, **_make_record(each)} for seq, each in rows))
         while self._acknowledged < last:
             answer = sender.answer()
             if "error" in answer:
@@ -84,3 +85,11 @@ class Program:
                 self._refused.add(self._before + each["seq"] - 1)
                 self.refused[each["reason"]] += 1
             self._acknowledged = max(self._acknowledged, self._before + answer.get("ack", 0))
+
+
+def _sign(reported: int | Call) -> str:
+    return sign_call(reported) if isinstance(reported, Call) else name(reported)
+
+
+def _make_record(reported: int | Call) -> Map:
+    return reported.make_record() if isinstance(reported, Call) else error(reported)

@@ -12,7 +12,7 @@ from typing import Any
 
 import trio
 
-from tests.faults.scene import PATIENCE, Scene, eventually, numbered
+from tests.faults.scene import CALLERS, PATIENCE, Scene, eventually, numbered
 from tests.fleet.fleet import FleetNode, all_of, difference, together
 
 BUGS = 2  # new bugs per round, besides one that occurs in all rounds
@@ -97,8 +97,9 @@ async def all_show(scene: Scene, expected: Mapping[str, int]) -> bool:
 
 
 async def settled(scene: Scene, expected: Mapping[str, int]) -> bool:
-    """Whether every node shows the one open issue of every error."""
-    return await all_of(_shows_issues(scene, node, len(expected)) for node in scene.fleet)
+    """Whether every node shows the one open issue of every error. All callers of a bug must be one error."""
+    errors = len(expected) - (CALLERS - 1) * len(scene.shared_bugs)
+    return await all_of(_shows_issues(scene, node, errors) for node in scene.fleet)
 
 
 async def _shows_issues(scene: Scene, node: FleetNode, errors: int) -> bool:
@@ -106,7 +107,7 @@ async def _shows_issues(scene: Scene, node: FleetNode, errors: int) -> bool:
     every = await trio.to_thread.run_sync(scene.issues)
     there = {issue["number"] for issue in every if issue["state"] == "open"}
     named = {row.issue.number for row in rows if row.issue}
-    return len(rows) == errors == len(there) and named == there
+    return len({row.group for row in rows}) == errors == len(there) and named == there
 
 
 async def tick(scene: Scene) -> None:
@@ -115,22 +116,28 @@ async def tick(scene: Scene) -> None:
 
 async def judge(scene: Scene, expected: Mapping[str, int], outcome: Outcome) -> None:
     """Count the issues, and the errors on each node."""
-    count_issues(outcome, scene.bugs, await trio.to_thread.run_sync(scene.issues))
+    count_issues(outcome, scene.bugs, await trio.to_thread.run_sync(scene.issues), scene.shared_bugs)
     for node in scene.fleet:
         count_counts(outcome, node.name, expected, await node.shown())
 
 
-def count_issues(outcome: Outcome, new: Sequence[int], issues: Iterable[Mapping[str, Any]]) -> None:
-    """Check the issues. `new`: the bugs of this round. Earlier bugs, and bug 0 of all rounds, have an issue already."""
+def count_issues(
+    outcome: Outcome, new: Sequence[int], issues: Iterable[Mapping[str, Any]], shared: Sequence[int] = ()
+) -> None:
+    """Check the issues. `new`: the bugs of this round. Earlier bugs, and bug 0 of all rounds, have an issue already.
+
+    `shared` lists the bugs with several callers of all rounds.
+    """
     every = list(issues)
     ever = Counter(numbered(issue) for issue in every)
     there = Counter(numbered(issue) for issue in every if issue["state"] == "open")
     first = new[0] == 1
-    ours = [0, *new] if first else new
+    ours = [0, *new] if first else [*new]
+    ours += [bug for bug in shared if -bug in new]
     outcome.issues_expected += len(ours)
     outcome.issues_found += sum(there[bug] == 1 for bug in ours)
     outcome.duplicates += sum(ever[bug] - 1 for bug in ours if ever[bug])
-    known = [0, *range(1, new[-1] + 1)]
+    known = [*shared, 0, *range(1, new[-1] + 1)]
     wrong = [bug for bug in known if there[bug] != 1]
     strange = [bug for bug in ever if bug not in known]
     if wrong or strange:

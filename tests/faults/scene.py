@@ -17,6 +17,7 @@ from tests.fleet.cables import Cables
 from tests.fleet.fleet import Fleet, FleetNode, until
 from tests.fleet.founding import Founded
 from tests.fleet.namespaces import Namespaces
+from tests.simulation.mistakes import Call
 
 INTERVAL = 4  # seconds between two ticks of a node
 TAKEOVER_AGE = 5  # seconds; a shorter window than usual
@@ -36,6 +37,7 @@ issues_per_day = 100000
 """
 OLD = "An old issue"  # title of issues that fill the first page of our list
 PEOPLES = (OLD, "Opened between two pages")  # titles; the switch PAG-01 creates the other one
+CALLERS = 5  # Each faulty function fails for this many callers.
 OFTEN = 999_999  # times; until the fault is repaired
 
 
@@ -50,6 +52,8 @@ class Scene:
     directory: Path
     draw: random.Random
     bugs: list[int] = field(default_factory=list[int])
+    # These are the bugs with several callers of all rounds so far. The faulty function `price_3` is bug -3.
+    shared_bugs: list[int] = field(default_factory=list[int])
     working: bool = True  # whether programs report at the moment
     notes: list[str] = field(default_factory=list[str])  # notes of a fault about this round
 
@@ -155,6 +159,17 @@ class Scene:
             yield
             nursery.cancel_scope.cancel()
 
+    def report_shared_bug(self, one: str, other: str) -> None:
+        """Let a new faulty function fail once for each of its callers, on these two nodes.
+
+        The first node gets three direct callers, which reach the threshold only if it joins them. The second node gets
+        two callers that it can join, but which stay below the threshold. So the bug must get exactly one issue.
+        """
+        function = self.bugs[0]
+        self.shared_bugs.append(-function)
+        self.programs[one].report(*(Call(function, direct, 0) for direct in range(3)))
+        self.programs[other].report(*(Call(function, 3, outer) for outer in range(CALLERS - 3)))
+
     async def all_agree(self) -> None:
         """Pause the programs until all reports are acknowledged and all nodes show them."""
 
@@ -196,6 +211,8 @@ async def eventually(true: Callable[[], Awaitable[bool]]) -> None:
 
 
 def numbered(issue: Mapping[str, Any]) -> int | None:
-    """Return the number of the error from the title of its issue."""
+    """Return the number of the error from the title of its issue. A bug with several callers has a negative number."""
+    if shared := re.search(r"\bprice_(\d+)\b", issue["title"]):
+        return -int(shared[1])
     found = re.match(r"Error(\d+)\b", issue["title"])
     return int(found[1]) if found else None

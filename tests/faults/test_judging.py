@@ -75,6 +75,14 @@ def test_closed_second_issue_is_allowed_only_if_the_fault_creates_it() -> None:
     assert outcome.kept(doubles=True)
 
 
+def test_bug_with_several_callers_needs_exactly_one_issue() -> None:
+    shared = {"title": "KeyError: 'currency' in price_3", "state": "open"}
+    for count in range(3):
+        outcome = Outcome()
+        count_issues(outcome, (3, 4), [*BEFORE, issue(3), issue(4), *[shared] * count], shared=[-3])
+        assert outcome.kept() == (count == 1)
+
+
 def test_low_counts_are_lost_occurrences_and_high_counts_are_wrong() -> None:
     low, high = Outcome(), Outcome()
     count_counts(low, "alice", {"s1-a": 5, "s1-b": 2}, {"s1-a": 3})

@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from node.api.schemas.errors import ErrorRow
+from tests.compatibility.sentry.callers import check_callers
 from tests.compatibility.sentry.javascript import check_dedupe, check_source_maps
 from tests.docs.world import World
 from tests.fleet.javascript import commands, install
@@ -69,6 +70,8 @@ def main() -> None:
         if found != expected:
             failed = True
             print(f"  expected: {expected}\n  found:    {found}", flush=True)
+    check_callers("sentry-sdk", [sys.executable, str(PROGRAMS / "pages.py")])
+    check_callers("@sentry/node", [*node, str(PROGRAMS / "pages.mjs")])
     check_dedupe(node)
     check_source_maps(node)
     sys.exit("the node shows other errors than the programs raised" if failed else 0)

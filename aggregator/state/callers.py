@@ -10,7 +10,7 @@ is often a rename that has ended. It ranks below every peer id, so a person's de
 """
 
 from collections.abc import Iterator
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 
@@ -37,8 +37,17 @@ class Caller(msgspec.Struct, frozen=True):
     head: _Name = ""
 
 
-def index_callers(decisions: Iterator[Decision]) -> dict[str, Caller]:
-    return {each.subject: msgspec.convert(each.value, Caller) for each in decisions if each.value}
+class Callers(NamedTuple):
+    by_name: dict[str, Caller]
+    by_key: dict[str, dict[str, Caller]]  # by key and name
+
+
+def index_callers(decisions: Iterator[Decision]) -> Callers:
+    by_name = {each.subject: msgspec.convert(each.value, Caller) for each in decisions if each.value}
+    by_key: dict[str, dict[str, Caller]] = {}
+    for name, caller in by_name.items():
+        by_key.setdefault(caller.key, {})[name] = caller
+    return Callers(by_name, by_key)
 
 
 def is_join(decision: Decision) -> bool:

@@ -91,18 +91,11 @@ def _index_merges(decisions: Iterator[Decision]) -> dict[str, list[Decision]]:
 
 def callers_of(shared: SharedState) -> Mapping[str, Caller]:
     """All errors that have ever been joined as callers, and their heads."""
-    return shared.derived(kinds.CALLER.name, index_callers)
+    return shared.derived(kinds.CALLER.name, index_callers).by_name
 
 
 def callers_by_key(shared: SharedState) -> Mapping[str, Mapping[str, Caller]]:
-    return shared.derived(kinds.CALLER.name, _index_by_key)
-
-
-def _index_by_key(decisions: Iterator[Decision]) -> dict[str, dict[str, Caller]]:
-    by_key: dict[str, dict[str, Caller]] = {}
-    for name, caller in index_callers(decisions).items():
-        by_key.setdefault(caller.key, {})[name] = caller
-    return by_key
+    return shared.derived(kinds.CALLER.name, index_callers).by_key
 
 
 def find_head(shared: SharedState, group: str) -> str:

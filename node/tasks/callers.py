@@ -146,13 +146,16 @@ class CallerJoiner:
         decisions, unfinished, touched = list[Decision](), set[str](), set[str]()
         for key in sorted({key for name in ready for key in self._list_keys(name)}):
             yield
+            if len(decisions) >= BATCH:
+                unfinished.add(key)
+                continue
             stored = callers_by_key(self._known.shared).get(key, {})
             read = dict(self._index.find(key))
             for name in read.keys() & waiting | read.keys() & self._changed:
                 del read[name]
             # An error may have several keys, which must not each choose a head for it in one commit.
             wholes = {canonical(self._known.shared, name) for name in (*stored, *read)}
-            if len(decisions) >= BATCH or not touched.isdisjoint(wholes):
+            if not touched.isdisjoint(wholes):
                 unfinished.add(key)
                 continue
             errors = {name: each.as_caller() for name, each in read.items() if name not in stored}

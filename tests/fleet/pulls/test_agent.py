@@ -24,6 +24,7 @@ from tests.integration.pulls.fixers.test_engine import (
     serve_model,
 )
 from tests.needs import needs_sandbox
+from tests.refactorings import make_failure
 from tests.unit.ci_logs import step
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
 
@@ -78,6 +79,31 @@ def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
     assert issue["title"] in requests[-1]
     assert KEY not in "".join(requests)
     assert node.cli("pulls", "analyze")["fixers"][0]["proposed"] == 2
+
+
+def test_bug_with_several_callers_becomes_one_draft(shop, start):
+    shop.hub.steer("/commits", {"repository": shop.name, "files": PROJECT})
+    failing = "mean.mean: return sum(values) / len(values)"
+    pages = ("cart", "search", "invoice", "refund", "offers")
+    with serve_model(REPAIR, PROVE, EXPLAIN, FINISH) as (address, requests):
+        node = start(
+            changed={
+                "pulls.repositories": [shop.name],
+                "pulls.model": "openai/gpt-5",
+                "pulls.environment": list(INDEX),
+            },
+            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+            program=EAGER,
+        )
+        node.report(*(make_failure(f"views.{each}: show_{each}()", failing) for each in pages))
+        draft = wait_for_drafts(shop, node, 1)
+        node.report(make_failure("views.account: show_account()", failing, count=3))
+        node.bundles()
+    assert draft["draft"]
+    assert "Without the change, `test_empty.py::" in draft["body"]
+    assert len({row["group"] for row in node.errors()}) == len(node.cli("pulls", "list")) == 1
+    assert len(shop.github.get("pulls").json()) == 1
+    assert len(requests) == 4
 
 
 async def test_model_without_a_price_stops_after_50_steps_and_its_fallback_at_the_cost():

@@ -11,9 +11,12 @@ from starlette.requests import Request
 from aggregator.callers import joining, mistakes
 from aggregator.issues.callers import list_callers
 from aggregator.notify.new_errors import NewErrors
+from aggregator.releases.local_runs import update_reports
+from aggregator.releases.witnesses import with_report
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import find_head, find_link
 from aggregator.state.outages import lasting_outages
+from aggregator.state.runs import Program, ServiceRuns
 from aggregator.steps import finish
 from node.api.queries import Queries
 from node.api.schemas.errors import ErrorFilter
@@ -420,6 +423,31 @@ async def test_new_bug_is_one_row_and_its_return_fails_a_release(node):
     await node.file()
     (service,) = (await node.check("1.2")).services
     assert (node.open(), [each.name for each in service.returned.errors]) == ([1], [head])
+
+
+async def test_bug_whose_release_was_rolled_back_gets_the_rollback_line(node):
+    programs, reports, runs = {}, [], ServiceRuns("shop", "production")
+
+    async def run(release, seconds):
+        """Only this release runs."""
+        nonlocal reports, runs
+        now = int(node.clock.time)
+        programs.update({name: each._replace(is_running=False) for name, each in programs.items()})
+        programs[release] = Program("shop", "production", release, now, now + seconds, True)
+        node.clock.time += seconds
+        reports = update_reports(reports, list(programs.values()))
+        for report in reports:
+            runs = with_report(runs, report, "machine", now + seconds)
+        await node.state.decide(*kinds.RUNS.change("production", value=runs))
+
+    await run("2.4", HOUR)
+    await run("2.5", 60)
+    await node.fail(*PAGES, release="2.5")
+    await node.file(then=60)
+    await run("2.4", 2 * HOUR)
+    await node.file()
+    assert node.open() == [1]
+    assert "This error has occurred only in release 2.5, which no longer runs." in node.body()
 
 
 # What people see

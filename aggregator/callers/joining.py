@@ -53,11 +53,11 @@ def join_callers(errors: Mapping[str, Caller], known: Knowledge) -> Slowly[list[
         if decisions := (yield from _join(names, errors, known)):
             return decisions
     # The list of callers names a renamed caller by its newest functions.
-    unlisted = errors.keys() - callers_of(shared).keys()
+    listed = callers_of(shared)
     return [
         decision
-        for name in sorted(unlisted)
-        if list_names(shared, name)[-1] in callers_of(shared)
+        for name in sorted(errors)
+        if name not in listed and list_names(shared, name)[-1] in listed
         for decision in write_caller(shared, name, errors[name])
     ]
 

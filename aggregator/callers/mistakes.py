@@ -78,8 +78,10 @@ def _is_minified(described: Description) -> bool:
     """Without their names, two different functions would look like one."""
     if described.path[-1].function.endswith("?"):
         return True
-    own = [each for each in described.frames if "/node_modules/" not in each.file]
-    return bool(minified.find_bundles(own)) or any(map(minified.is_minified, own))
+    scripts = [
+        each for each in described.frames if "js" in each.file and "/node_modules/" not in each.file
+    ]
+    return bool(minified.find_bundles(scripts)) or any(map(minified.is_minified, scripts))
 
 
 @lru_cache(maxsize=4_096)

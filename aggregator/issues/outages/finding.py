@@ -86,7 +86,7 @@ class Outages:
                 if not cover.until:
                     whole = canonical(self._known.shared, group)
                     last[group] = max(find_moments(whole, cover.cause), default=cover.since)
-            is_dissolved = self._is_joined_bug(last) and not self._is_attended(outage)
+            is_dissolved = self._is_joined_bug(last) and not self._has_issue_or_mute(outage)
             if is_dissolved or 2 * sum(moment > now - QUIET for moment in last.values()) < len(last):
                 for group, moment in last.items():
                     covers[group] = replace(
@@ -204,6 +204,11 @@ class Outages:
         shared = self._known.shared
         wholes = {canonical(shared, each) for each in members}
         return len(wholes) < FEWEST and any(has_callers(shared, each) for each in wholes)
+
+    def _has_issue_or_mute(self, outage: str) -> bool:
+        """A closed issue counts, because the occurrences that it was about must not get a second issue."""
+        shared = self._known.shared
+        return any(fact.number for _, fact in shared.facts_about(outage)) or self._is_attended(outage)
 
     def _is_attended(self, outage: str) -> bool:
         """Whether the outage is muted, or has an issue that is open or declined."""

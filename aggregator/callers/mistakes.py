@@ -6,7 +6,7 @@ not tell two bugs apart.
 """
 
 import re
-from collections.abc import Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -41,6 +41,8 @@ _BARE_TYPES = frozenset(map(bare_name, _TYPES))
 # Browsers, Node.js and React Native report a failed request as a `TypeError`.
 _FAILED_REQUEST = re.compile(r"\A(?:Failed to fetch|fetch failed|Network request failed|terminated\Z)")
 
+_ANONYMOUS = re.compile(r"(?:\?|<anonymous>|\A<lambda>)\Z")
+
 
 class Mistake(NamedTuple):
     key: str  # It covers the service, the types, the messages and the failing function.
@@ -69,14 +71,30 @@ def read_mistake(record: ErrorRecord, described: Description, service: str) -> M
     # If the handler of a lost connection or a full disk fails, its callers belong to that outage.
     if len(record.exceptions) > 1 and finish(find_cause(record)).text:
         return None
+    if not (depth := _measure_failing_function(path)):
+        return None
     shared_lines = [f"{label} {text}" for label, text in lines if label != "frame"]
-    key = digest([service, *shared_lines, root["frame"]], KEY_BYTES)
-    return Mistake(key, tuple(path[:-1][-CALLS:]))
+    failing = [text for label, text in lines if label == "frame"][-depth:]
+    key = digest([service, *shared_lines, *failing], KEY_BYTES)
+    return Mistake(key, tuple(path[:-depth][-CALLS:]))
+
+
+def _measure_failing_function(path: Sequence[Place]) -> int:
+    """The number of its frames. It is 0 if the function has no name that tells it from the others of its file.
+
+    An anonymous callback, as in `lines.map((line) => line.price.net)`, is part of the named function that calls it.
+    """
+    for depth, place in enumerate(reversed(path), 1):
+        if place.module != path[-1].module:
+            break
+        if not _ANONYMOUS.search(place.function):
+            return depth
+    return 0
 
 
 def _is_minified(described: Description) -> bool:
     """Without their names, two different functions would look like one."""
-    if described.path[-1].function.endswith("?"):
+    if any(label == "column" for label, _ in described.lines):  # A source map has not restored the name.
         return True
     scripts = [
         each for each in described.frames if "js" in each.file and "/node_modules/" not in each.file

@@ -2,15 +2,12 @@
 import { once } from "node:events";
 import net from "node:net";
 import * as Sentry from "@sentry/node";
+import { read_price } from "./prices.mjs";
 
 // `Dedupe` would drop two of the three failed requests.
 Sentry.init({ integrations: (all) => all.filter((each) => each.name !== "Dedupe") });
 const server = net.createServer((socket) => socket.once("data", () => socket.destroy()));
 await once(server.listen(0, "127.0.0.1"), "listening");
-
-function read_price(order) {
-  return order.price.net;
-}
 
 function read_name(customer) {
   return customer.name.first;
@@ -41,15 +38,15 @@ function show_review() {
 }
 
 function show_cart() {
-  read_price({});
+  read_price({ lines: [{}] });
 }
 
 function show_invoice() {
-  read_price({});
+  read_price({ lines: [{}] });
 }
 
 function show_offer() {
-  read_price({});
+  read_price({ lines: [{}] });
 }
 
 const requests = [show_news, show_rates, show_stock];

@@ -122,6 +122,48 @@ async def test_mistakes_that_differ_stay_apart(node, field):
     assert node.count_bugs([await node.fail(each, **describe(each)) for each in PAGES[:3]]) == 3
 
 
+@pytest.mark.parametrize("callback", ["?", "<anonymous>", "<lambda>"])
+@pytest.mark.parametrize(
+    ("owners", "bugs"),
+    [
+        (["money.total"] * 3, 1),
+        (["money.total"] * 2, 2),
+        (["money.total", "money.tax", "money.discount"], 3),
+        (["tools.each"] * 3, 3),
+    ],
+)
+async def test_anonymous_callback_is_part_of_its_named_function(node, callback, owners, bugs):
+    stacks = [
+        (f"views.{page}: show_{page}()", owner, f"money.{callback}")
+        for page, owner in zip(PAGES, owners, strict=False)
+    ]
+    names = await node.send(
+        *(make_failure(*each, kind="TypeError", message="no net") for each in stacks)
+    )
+    await node.renames.catch_up()
+    assert node.count_bugs(names) == bugs
+
+
+@pytest.mark.parametrize(
+    ("file", "function", "column", "bugs"),
+    [
+        ("/srv/shop/src/money.ts", "total", 5, 1),
+        ("/srv/shop/src/money.ts", "n", 5, 3),
+        ("https://shop.example/assets/main.js", "total", 4_000, 3),
+    ],
+)
+async def test_minified_functions_are_not_joined(node, file, function, column, bugs):
+    def fail(page):
+        calls = (f"show_{page}", "render", function)
+        frames = [{"file": file, "function": each, "line": 1, "column": column} for each in calls]
+        exception = {"type": "TypeError", "frames": frames}
+        return {"type": "TypeError", "message": "no net", "exceptions": [exception]}
+
+    names = await node.send(*map(fail, PAGES[:3]))
+    await node.renames.catch_up()
+    assert node.count_bugs(names) == bugs
+
+
 async def test_fingerprints_keep_their_errors(node):
     assert node.count_bugs([await node.fail(each, fingerprint=[each]) for each in PAGES[:3]]) == 3
 
@@ -272,6 +314,23 @@ async def test_outage_of_callers_keeps_its_issue_or_gives_way(node, has_issue):
         await node.file()
         await node.fail(*PAGES)
     assert node.open() == (["outage"] if has_issue else [1])
+
+
+async def test_closing_the_outage_of_a_joined_bug_creates_no_issue(node):
+    node.knows_callers = False
+    await node.fail(*PAGES[:5], count=3)
+    await node.file(then=60)
+    node.knows_callers = True
+    await node.file(then=60)
+    node.github.virtual.close(1, "completed")
+    for _ in range(4):
+        await node.file(then=HOUR)
+        assert node.open() == []
+
+    await node.fail(*PAGES, release="1.1")
+    await node.file()
+    await node.file()
+    assert len(node.open()) == 1
 
 
 # Decisions of people

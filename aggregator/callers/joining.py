@@ -52,12 +52,12 @@ def join_callers(errors: Mapping[str, Caller], known: Knowledge) -> Slowly[list[
         yield
         if decisions := (yield from _join(names, errors, known)):
             return decisions
-    # The list of callers names a renamed caller by its newest functions.
+    # The list of callers needs the functions of a renamed caller, and of a caller that a person has merged.
     listed = callers_of(shared)
     return [
         decision
         for name in sorted(errors)
-        if name not in listed and list_names(shared, name)[-1] in listed
+        if name not in listed and (list_names(shared, name)[-1] in listed or has_callers(shared, name))
         for decision in write_caller(shared, name, errors[name])
     ]
 

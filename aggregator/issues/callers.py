@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from aggregator.issues.knowledge import Knowledge
+from aggregator.counts.tally import ServiceFilter
+from aggregator.issues.knowledge import Knowledge, brief_of
 from aggregator.state import SharedState, joined
 from aggregator.state.lookups import callers_of, find_head, joined_patterns, list_names
 from aggregator.steps import Slowly
@@ -16,35 +17,46 @@ _Calls = Mapping[str, Sequence[str]]  # by the name of the error, the outermost 
 
 class ListedCaller(NamedTuple):
     name: str  # This is the original name of its error.
-    head: str  # It is empty for the error that the others have joined.
+    head: str  # It is empty for the error that the others have joined, and for one that a person has merged.
     function: str  # This function tells it from the other callers. If one function is not enough, there are two.
     total: int  # These are its occurrences within 30 days, under all its names.
 
 
-def list_callers(group: str, known: Knowledge) -> Slowly[list[ListedCaller]]:
+def list_callers(
+    group: str, known: Knowledge, counts: ServiceFilter | None = None
+) -> Slowly[list[ListedCaller]]:
     """The callers among all errors that are one bug with `group`, the most frequent first."""
     shared, ledger, found = known.shared, known.ledger, list[ListedCaller]()
     names = sort_by_caller(shared, group)
     for name, function in name_callers(shared, names).items():
         yield
         signatures = [signature for each in names[name] for signature in ledger.all_signatures_of(each)]
-        brief = ledger.brief(signatures, ever=True)
+        brief = yield from brief_of(signatures, known, counts, ever=True)
         found.append(ListedCaller(name, find_head(shared, name), function, brief.count if brief else 0))
     return sorted(found, key=lambda each: (-each.total, each.function, each.name))
+
+
+def list_counted_callers(
+    group: str, known: Knowledge, counts: ServiceFilter
+) -> Slowly[list[ListedCaller]]:
+    """An issue names no caller that has failed only in other repositories, or under a `--no-issue` rule."""
+    callers = [each for each in (yield from list_callers(group, known, counts)) if each.total]
+    return callers if len(callers) > 1 else []
 
 
 def sort_by_caller(shared: SharedState, group: str) -> dict[str, list[str]]:
     """For the original name of each caller and head, all its names, the oldest first.
 
-    It is empty for a pattern, which stands for all its members.
+    It includes the callers that a person has merged. It is empty for a pattern, which stands for all its members.
     """
     if not callers_of(shared) or joined_patterns(shared, group):
         return {}
     names: dict[str, list[str]] = {}
     for chain in sorted((list_names(shared, each) for each in joined(shared, group)), key=len):
         names.setdefault(chain[-1], []).append(chain[0])
-    heads = {name: head for name in names if (head := find_head(shared, name))}
-    return {name: names[name] for name in sorted({*heads, *heads.values()} & names.keys())}
+    heads = {find_head(shared, name) for name in names} - {""}
+    listed = (name for name in sorted(names) if name in callers_of(shared) or name in heads)
+    return {name: names[name] for name in listed} if heads else {}
 
 
 def name_callers(shared: SharedState, names: Mapping[str, Sequence[str]]) -> dict[str, str]:

@@ -9,7 +9,7 @@ from aggregator.counts.facets import Excluding
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.bundles import Related as Related
-from aggregator.issues.callers import list_callers
+from aggregator.issues.callers import list_counted_callers
 from aggregator.issues.due.periods import JOB_LOOKBACK
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_outline, known_total
@@ -71,7 +71,7 @@ def bundle(
         is_excluded=is_excluded,
         additions=rules.additions(facets),
         pattern=pattern_of(shared, group),
-        callers=tuple((yield from list_callers(group, known))),
+        callers=tuple((yield from list_counted_callers(group, known, services))),
     )
     return (yield from kind.collect(common, known, services))
 

@@ -24,7 +24,7 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.release_names import read_release
 from aggregator.counts.summary import Kind
 from aggregator.counts.tally import OTHER, Tally, Total
-from aggregator.counts.trend import HOUR
+from aggregator.counts.trend import HOUR, Part
 from aggregator.counts.writer import CRITICAL
 from aggregator.issues.callers import name_callers, sort_by_caller
 from aggregator.issues.due.verdict import find_hold, judge
@@ -78,6 +78,7 @@ class ErrorInRelease(NamedTuple):
     has_ended_program: bool = False
     caller: str = ""  # If only one caller of `group` is meant, this is the name of that caller's error.
     function: str = ""  # This function stands for that caller.
+    is_bug_muted: bool = False  # Its bug was muted or declined before that caller joined it.
 
     def is_below(self, least: int) -> bool:
         """A critical error needs no minimum count, because a hang or a kill may be reported only once."""
@@ -231,6 +232,19 @@ class ReleaseReview:
                 by_title.setdefault(entry.text.partition("\n")[0], group)
         return {group: by_title.get(title.casefold(), "") for group, title in titles.items()}
 
+    def find_missing_caller(self, release: Release, group: str) -> Slowly[str]:
+        """A known caller of this bug that the release lacks, as after a rename. The one that failed last wins."""
+        baseline, missing = self.find_baseline(release), list[tuple[float, str]]()
+        for caller, names in sort_by_caller(self._known.shared, group).items():
+            parts = yield from self._read_caller(names, release)
+            if parts and not self._counter.count(parts, release.key).total:
+                first = date_groups(names, self._known, release.service.__eq__)
+                if first and _is_known(
+                    _Origin(first.release, frozenset(list_releases(parts))), baseline
+                ):
+                    missing.append((max(each.counted.last for each in parts), caller))
+        return max(missing)[1] if missing else ""
+
     # The three groups that count
 
     def _find_new(self, release: Release, entries: Sequence[Entry]) -> Slowly[list[ErrorInRelease]]:
@@ -333,8 +347,7 @@ class ReleaseReview:
         self, group: str, names: list[str], release: Release
     ) -> Slowly[ErrorInRelease | None]:
         """`names` are the names of one caller, the oldest first."""
-        signatures = [each for name in names for each in self._known.ledger.all_signatures_of(name)]
-        parts = yield from self._counter.read_signatures(signatures, release.service)
+        parts = yield from self._read_caller(names, release)
         own, baseline = self._counter.count(parts, release.key), self.find_baseline(release)
         first = date_groups(names, self._known, release.service.__eq__) if own.total else None
         if first is None:
@@ -350,9 +363,15 @@ class ReleaseReview:
             return None
         is_accepted = self._is_accepted(group, names[0], first.at, release.service)
         error = yield from self._describe(group, release, own, may_be_muted=is_accepted)
+        if not is_accepted and (yield from self._is_muted(group, release.service)):
+            error = error._replace(is_bug_muted=True)
         if is_new:
             return error._replace(began_in=self._name_other(first.release, release))
         return error._replace(surge=surge) if error.ignored in _DOUBTFUL else None
+
+    def _read_caller(self, names: list[str], release: Release) -> Slowly[list[Part]]:
+        signatures = [each for name in names for each in self._known.ledger.all_signatures_of(name)]
+        return self._counter.read_signatures(signatures, release.service)
 
     def _is_accepted(self, group: str, caller: str, first_seen: float, service: str) -> bool:
         """Whether the caller had occurred when its bug was muted or declined. A later caller has only a copied mute."""

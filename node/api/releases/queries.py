@@ -268,13 +268,8 @@ class ReleaseQueries(ErrorQueries):
         known, not_seen = ([], []) if wanted.brief else (yield from review.compare(release, changes))
         describe = partial(self._describe_group, release.service, hours)
         new = yield from describe(_ignore_rare(changes.new, least))
-        if titles := {
-            each.name: each.title for each in new.errors if not each.ignored and not each.caller
-        }:
-            namesakes = yield from review.find_namesakes(release, titles)
-            new.errors[:] = [
-                replace(each, same_title=namesakes.get(each.name, "")) for each in new.errors
-            ]
+        namesakes = yield from _find_namesakes(review, release, new.errors)
+        new.errors[:] = [replace(each, same_title=namesakes.get(each.name, "")) for each in new.errors]
         summary = self._summarize(review, release, changes, least)
         summary.doubts.extend(doubt_overflow(self._known.ledger, release.first, now))
         links = yield from review.find_links(release)
@@ -316,9 +311,23 @@ class ReleaseQueries(ErrorQueries):
                     usual_peak=each.surge.usual if each.surge else 0,
                     caller=each.function,
                     caller_of=each.group if each.caller else "",
+                    bug_muted=each.is_bug_muted,
                 )
             )
         return ErrorGroup(rows, len(errors))
+
+
+def _find_namesakes(
+    review: ReleaseReview, release: Release, new: Sequence[ReleaseError]
+) -> Slowly[dict[str, str]]:
+    """For each new error or caller that counts, a known one that may be its earlier name."""
+    counting = [each for each in new if not each.ignored]
+    titles = {each.name: each.title for each in counting if not each.caller}
+    namesakes = (yield from review.find_namesakes(release, titles)) if titles else {}
+    for bug in {each.caller_of for each in counting if each.caller}:
+        missing = yield from review.find_missing_caller(release, bug)
+        namesakes |= {each.name: missing for each in counting if each.caller_of == bug}
+    return namesakes
 
 
 def _require_one_service(review: ReleaseReview, releases: Iterable[Release]) -> None:

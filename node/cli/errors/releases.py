@@ -21,7 +21,7 @@ from node.api.schemas.releases import (
     ServiceRelease,
 )
 from node.api.words import releases as words
-from node.api.words.callers import describe_judged_caller
+from node.api.words.callers import MUTED_BEFORE, describe_judged_caller
 from node.api.words.links import describe_link, explain_links, write_split_command
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
 from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
@@ -294,6 +294,8 @@ def _format_hints(error: ReleaseError, service: str) -> str:
     )
     if error.caller:
         lines.append(_fill(f"{name} is {describe_judged_caller(error)}."))
+    if error.bug_muted:
+        lines += [_fill(MUTED_BEFORE), f"  aggregator mute {error.caller_of[:NAME]}"]
     if namesake:
         lines.append(_fill(f"{name} has the same title as the known error {namesake}. {words.RENAMED}"))
         lines.append(f"  aggregator merge {namesake} {name}")

@@ -7,7 +7,7 @@ from aggregator.patterns.members import split_groups
 from aggregator.patterns.words import BadPattern
 from aggregator.renames.ending import unmute_split_errors
 from aggregator.state import SharedState, canonical, generation_of, joined, kinds
-from aggregator.state.lookups import pattern_of, patterns_of
+from aggregator.state.lookups import find_head, has_callers, pattern_of, patterns_of
 from node.api.errors.index import ErrorIndex
 from node.api.refusals import BadRequestError
 from node.api.schemas.decisions import Ruled
@@ -15,6 +15,7 @@ from node.api.schemas.patterns import Match, PatternMerge, PatternRequest
 from node.api.services import Services
 from node.api.triage.deeds import local_deed
 from node.api.triage.pattern_list import PatternList
+from node.api.words.callers import explain_split
 
 
 class PatternCommands:
@@ -76,6 +77,8 @@ class PatternCommands:
             raise BadRequestError(f"the pattern {group} is already split; its counts keep that name")
         if not changes:
             raise BadRequestError(f"{group} was not merged with {second or 'any other error'}")
+        merges = [about.split(" ") for kind, about, _ in changes if kind == kinds.MERGE.name]
+        joins = sum(find_head(state, a) == b or find_head(state, b) == a for a, b in merges)
         changes += unmute_split_errors(state, changes)
         if second and pattern and group == pattern.name:
             group = second  # the answer names the error that leaves
@@ -87,7 +90,11 @@ class PatternCommands:
         if any(kind == kinds.PATTERN.name for kind, _, _ in changes):
             pattern = patterns_of(state)[group]
         decisions = [f"{kind} {about}" for kind, about, _ in changes]
-        return Ruled("split", group, None, decisions, pattern and self._list.describe(pattern))
+        has_joins = any(has_callers(state, name) for names in merges for name in names)
+        notes = explain_split(joins, has_joins=has_joins)
+        return Ruled(
+            "split", group, None, decisions, pattern and self._list.describe(pattern), notes=notes
+        )
 
     def _find_row(self, name: str) -> str:
         """The issue of a pattern stands for the pattern, also if it was created for one of its members."""

@@ -9,7 +9,7 @@ from node.api.words.answers import count_text
 from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.cli.command import Answer, Cli, Usage
 from node.cli.tables import NAME, safe, table, wrap
-from node.cli.triage.decisions import decide
+from node.cli.triage.decisions import EFFECTS, decide
 
 LIKE = f"aggregator merge --like '{EXAMPLE}'"
 MERGED, PLANNED = 10, 50  # matches that are listed after a merge, and in a dry run
@@ -53,15 +53,16 @@ def merge_text(merged: PatternMerge) -> str:
 
 
 def split(cli: Cli, name: str, other: str = "") -> Answer:
-    answer = decide(cli, "split", name, other)
-    ruled: Ruled = answer.value
+    ruled: Ruled = decide(cli, "split", name, other).value
     if ruled.pattern is None:
-        return answer
-    if ruled.subject != ruled.pattern.name:
-        return Answer(ruled, left_text(ruled.subject[:NAME], ruled.pattern))
-    members = {group for each in ruled.decisions for group in each.split(" ")[1:]} - {ruled.subject}
-    others = [each.name for each in cli.node.patterns() if each.name in members and not each.split]
-    return Answer(ruled, ended_text(ruled.pattern, len(members), others))
+        text = EFFECTS["split"].format(ruled.subject[:NAME])
+    elif ruled.subject != ruled.pattern.name:
+        text = left_text(ruled.subject[:NAME], ruled.pattern)
+    else:
+        members = {group for each in ruled.decisions for group in each.split(" ")[1:]} - {ruled.subject}
+        others = [each.name for each in cli.node.patterns() if each.name in members and not each.split]
+        text = ended_text(ruled.pattern, len(members), others)
+    return Answer(ruled, "\n".join([text, *ruled.notes]))
 
 
 def left_text(member: str, pattern: PatternRow) -> str:

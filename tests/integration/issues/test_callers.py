@@ -1,6 +1,7 @@
 """The callers of one faulty function are one error. The real services run in memory."""
 
 import random
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -16,9 +17,11 @@ from aggregator.releases.witnesses import with_report
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import find_head, find_link
 from aggregator.state.outages import lasting_outages
+from aggregator.state.rules import Rule
 from aggregator.state.runs import Program, ServiceRuns
 from aggregator.steps import finish
 from node.api.queries import Queries
+from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.releases import ReleaseFilter
 from node.api.words.markdown import error_markdown
@@ -253,6 +256,29 @@ async def test_issue_gains_its_list_of_callers_and_a_person_may_remove_it(node):
     assert ("27 times" in node.body(), "callers**" in node.body()) == (True, False)
 
 
+async def test_issue_lists_a_caller_whose_issue_a_person_has_merged(node):
+    filed = await node.fail("cart", "search", count=3)
+    await node.file()
+    await node.fail("account")
+    await node.order("merge", *filed)
+    await node.file(then=2 * HOUR)
+    await node.file()
+    assert node.open() == [1]
+    assert "**3 callers**" in node.body()
+    assert "`views.search`: 3 times" in node.body()
+
+
+async def test_issue_lists_no_caller_that_a_rule_excludes(node):
+    await node.add_rule(Rule(environment="staging", no_issue=True))
+    await node.fail(*PAGES[:3], count=50, environment="staging")
+    await node.fail("cart", "invoice", count=2, environment="production")
+    await node.file()
+    assert re.findall(r"- `views\.(\w+)`: (.+)", node.body()) == [
+        ("cart", "2 times"),
+        ("invoice", "2 times"),
+    ]
+
+
 async def test_callers_that_share_pages_and_helpers_have_different_names(node):
     names = [await node.fail(page, via=via) for page in PAGES[:2] for via in ("render", "send", "store")]
     functions = [each.function for each in finish(list_callers(names[0], node.known))]
@@ -389,6 +415,18 @@ async def test_each_split_undoes_one_kind_of_merge(node):
     assert joined(node.known.shared, head) == {head}
 
 
+async def test_split_says_what_has_happened_to_the_callers(node):
+    async def split(name):
+        request = DecisionRequest(action="split", subject=name)
+        return " ".join((await node.commands.decide(request)).notes)
+
+    head, *callers = await node.fail(*PAGES[:4])
+    await node.order("merge", head, await node.fail("cart", kind="ValueError", message="no price"))
+    assert await split(head) == "Joined callers remain one error, with one issue."
+    assert await split(callers[0]) == ""
+    assert (await split(head)).startswith("The 2 callers that had joined it are now separate errors")
+
+
 async def test_mute_during_a_partition_counts_as_if_it_had_come_before_the_join(node):
     other = await Node(node.clock).start()
     head, muted, third = await node.fail(*PAGES[:3])
@@ -426,7 +464,7 @@ async def test_nodes_that_joined_and_muted_apart_end_with_the_same_bugs(node, se
 
 @pytest.mark.parametrize("state", ["open", "muted", "declined"])
 async def test_new_callers_of_an_old_bug_fail_the_release_and_are_named(node, state):
-    head, *_ = await node.fail(*PAGES[:3])
+    head, _, absent = await node.fail(*PAGES[:3])
     await (node.order("mute", head) if state == "muted" else node.file())
     if state == "declined":
         node.github.virtual.close(1, "not_planned")
@@ -441,17 +479,23 @@ async def test_new_callers_of_an_old_bug_fail_the_release_and_are_named(node, st
     }
     assert rows == {(new[0], "views.invoice", head, 1), (new[1], "views.refund", head, 1)}
     assert (verdict.passed, (await node.check("1.1", min_count=3)).passed) == (False, True)
-    assert f"{new[0][:11]} is views.invoice, a new caller of" in _format_verdict(verdict, "")
+    text = _format_verdict(verdict, "")
+    assert f"{new[0][:11]} is views.invoice, a new caller of" in text
+    assert (f"aggregator mute {head[:11]}" in text) == (state != "open")
+    assert f"aggregator merge {absent[:11]} {new[0][:11]}" in text
 
     await node.order("mute", head)
     assert (await node.check("1.1")).passed
 
 
-async def test_merge_by_a_person_accepts_one_new_caller(node):
-    _, second, _ = await node.fail(*PAGES[:3])
+@pytest.mark.parametrize("old", [0, 1], ids=["head", "caller"])
+async def test_merge_by_a_person_accepts_one_new_caller(node, old):
+    names = await node.fail(*PAGES[:3])
     renamed, new = await node.fail("invoice", "refund", release="1.1")
-    await node.order("merge", second, renamed)
+    await node.order("merge", names[old], renamed)
+    await node.renames.catch_up()
     assert [each.name for each in (await node.check("1.1")).services[0].new.errors] == [new]
+    assert len(finish(list_callers(new, node.known))) == 5
 
 
 async def test_rare_caller_of_a_busy_bug_can_rise(node):
@@ -522,7 +566,7 @@ async def test_show_explain_and_markdown_list_each_caller_with_its_command(node)
         for page, name in zip(PAGES, names, strict=False):
             command = f"aggregator split {name[:11]}"
             assert any(f"views.{page}" in line and command in line for line in text.splitlines())
-        assert f"The others have joined {names[0][:11]}" in text
+        assert f"2 callers have joined {names[0][:11]}" in text
     assert (detail_text(detail).count("Severity"), "Merged with" in detail_text(detail)) == (1, False)
 
 
@@ -533,7 +577,8 @@ async def test_web_page_lists_the_callers_with_their_commands(node):
     client = SimpleNamespace(show=lambda *_, brief: detail, pulls=list)
     scope = {"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []}
     request = Request(scope | {"path_params": {"name": names[0]}})
-    page = render(pages.error(client, request), request, "read").body.decode()
+    page = render(pages.error(client, request), request, "write", "token").body.decode()
     card = page.partition('id="callers"')[2].partition("</section>")[0]
     assert all(f"aggregator split {each[:11]}" in card for each in names)
+    assert (card.count(">Split<"), card.count(">Split all<")) == (2, 1)
     assert ("views.account" in card, "with one issue" in page) == (True, False)

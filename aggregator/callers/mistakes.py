@@ -66,7 +66,8 @@ def read_mistake(record: ErrorRecord, described: Description, service: str) -> M
     # Before version 14, Java does not say which value is null.
     if root["type"] not in _TYPES or not root.get("message") or _FAILED_REQUEST.match(root["message"]):
         return None
-    if _is_minified(described) or is_from_extension(record):
+    # The signature has a column if a source map has not restored the name of the failing function.
+    if "column" in root or _is_minified(described) or is_from_extension(record):
         return None
     # If the handler of a lost connection or a full disk fails, its callers belong to that outage.
     if len(record.exceptions) > 1 and finish(find_cause(record)).text:
@@ -94,8 +95,6 @@ def _measure_failing_function(path: Sequence[Place]) -> int:
 
 def _is_minified(described: Description) -> bool:
     """Without their names, two different functions would look like one."""
-    if any(label == "column" for label, _ in described.lines):  # A source map has not restored the name.
-        return True
     scripts = [
         each for each in described.frames if "js" in each.file and "/node_modules/" not in each.file
     ]

@@ -7,6 +7,7 @@ from aggregator.counts.facets import count_facets
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import Part, Scope, parts_of
 from aggregator.issues.knowledge import Knowledge, signatures_of
+from aggregator.issues.life.baseline import Baseline
 from aggregator.issues.life.releases import UNNAMED
 from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly
@@ -27,6 +28,18 @@ class Counted(NamedTuple):
     def at_least(self) -> bool:
         """Whether a sender has dropped repeats without counting them."""
         return any(part.counted.at_least for part, _ in self.selected)
+
+
+class Origin(NamedTuple):
+    """The releases in which one service had an error. `UNNAMED` stands for occurrences without a release."""
+
+    first: str
+    releases: frozenset[str]
+
+    def is_known(self, baseline: Baseline) -> bool:
+        return baseline.makes_known(self.first) or any(
+            baseline.makes_known(name) for name in self.releases if name != OTHER
+        )
 
 
 class ReleaseCounter:

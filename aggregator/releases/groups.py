@@ -8,7 +8,7 @@
 | known | any other error of this release |
 | not seen | it was frequent in the baseline, and has not occurred in this release |
 
-The callers of a joined bug are also judged one by one, so an old bug does not excuse a new or rising caller.
+The callers of a joined bug are also judged one by one (see `callers`).
 
 The first three groups count against a release. There may be 100,000 errors, so the common case is answered from their
 catalog entries, and only the rest reads the disk.
@@ -23,16 +23,14 @@ from aggregator.counts.catalog import Entry, Sources, chunks, keep
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.release_names import read_release
 from aggregator.counts.summary import Kind
-from aggregator.counts.tally import OTHER, Tally, Total
-from aggregator.counts.trend import HOUR, Part
+from aggregator.counts.tally import Tally, Total
+from aggregator.counts.trend import HOUR
 from aggregator.counts.writer import CRITICAL
-from aggregator.issues.callers import name_callers, sort_by_caller
 from aggregator.issues.due.verdict import find_hold, judge
-from aggregator.issues.first_seen import date_groups, find_first_seen
+from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,
-    find_closing,
     has_only_extension_errors,
     signatures_of,
 )
@@ -42,14 +40,14 @@ from aggregator.issues.life.release_order import Release, ReleaseOrder, order_re
 from aggregator.issues.life.releases import UNNAMED
 from aggregator.notify.alerts import LEAST
 from aggregator.reason import Reason
-from aggregator.releases.counting import Counted, ReleaseCounter, list_releases
+from aggregator.releases.callers import CallerJudge
+from aggregator.releases.counting import Counted, Origin, ReleaseCounter, list_releases
 from aggregator.releases.outages import Blame, OutageInRelease, OutageJudge
 from aggregator.releases.returns import has_inherited_return
 from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.callers import is_by_person
 from aggregator.state.links import Link
-from aggregator.state.lookups import callers_of, find_link, is_merged_by_person, runs_of
+from aggregator.state.lookups import callers_of, find_link, runs_of
 from aggregator.steps import Slowly
 
 FREQUENT = 5  # With this many occurrences in the baseline, an error's absence is worth noting.
@@ -76,9 +74,10 @@ class ErrorInRelease(NamedTuple):
     surge: Surge | None = None
     is_critical: bool = False
     has_ended_program: bool = False
-    caller: str = ""  # If only one caller of `group` is meant, this is the name of that caller's error.
-    function: str = ""  # This function stands for that caller.
-    is_bug_muted: bool = False  # Its bug was muted or declined before that caller joined it.
+    # If the row counts only one caller of `group`, this is the name of the caller's error.
+    caller: str = ""
+    function: str = ""  # People recognise the caller by this function.
+    is_bug_muted: bool = False  # The bug was already muted or declined when the caller was added to it.
 
     def is_below(self, least: int) -> bool:
         """A critical error needs no minimum count, because a hang or a kill may be reported only once."""
@@ -101,13 +100,6 @@ class OtherErrors(NamedTuple):
     not_seen: list[ErrorInRelease]
 
 
-class _Origin(NamedTuple):
-    """The releases in which one service had an error. `UNNAMED` stands for occurrences without a release."""
-
-    first: str
-    releases: frozenset[str]
-
-
 class ReleaseReview:
     """One look at the errors of the last 30 days.
 
@@ -126,10 +118,11 @@ class ReleaseReview:
         self._known, self._policy, self._now, self._against = known, policy, now, against
         self._counter = ReleaseCounter(known, environment)
         self._outage_judge = OutageJudge(known, self._counter)
+        self._caller_judge = CallerJudge(known, policy, self._counter, now)
         self._entries: dict[Release, list[Entry]] = {}
         self._baselines: dict[Release, Baseline] = {}
         self._deployments: dict[str, Deployments] = {}  # by service
-        self._origins: dict[tuple[str, str], _Origin] = {}  # Only those that needed the disk are kept.
+        self._origins: dict[tuple[str, str], Origin] = {}  # Only those that needed the disk are kept.
         self._outages: dict[Release, dict[str, OutageInRelease]] = {}  # by canonical group
         self.entries = entries
         self.orders = order_releases(known.ledger)
@@ -227,23 +220,14 @@ class ReleaseReview:
             group = canonical(self._known.shared, entry.group)
             if group in titles or release.service not in entry.sources.services:
                 continue
-            is_known = _is_known((yield from self._find_origin(entry, group, release)), baseline)
+            is_known = (yield from self._find_origin(entry, group, release)).is_known(baseline)
             if is_known and not (yield from self._count(group, release)):
                 by_title.setdefault(entry.text.partition("\n")[0], group)
         return {group: by_title.get(title.casefold(), "") for group, title in titles.items()}
 
     def find_missing_caller(self, release: Release, group: str) -> Slowly[str]:
-        """A known caller of this bug that the release lacks, as after a rename. The one that failed last wins."""
-        baseline, missing = self.find_baseline(release), list[tuple[float, str]]()
-        for caller, names in sort_by_caller(self._known.shared, group).items():
-            parts = yield from self._read_caller(names, release)
-            if parts and not self._counter.count(parts, release.key).total:
-                first = date_groups(names, self._known, release.service.__eq__)
-                if first and _is_known(
-                    _Origin(first.release, frozenset(list_releases(parts))), baseline
-                ):
-                    missing.append((max(each.counted.last for each in parts), caller))
-        return max(missing)[1] if missing else ""
+        """A known caller of this bug that the release lacks, as after a rename."""
+        return self._caller_judge.find_missing(group, release, self.find_baseline(release))
 
     # The three groups that count
 
@@ -256,7 +240,7 @@ class ReleaseReview:
                 continue
             judged.add(group)
             origin = yield from self._find_origin(entry, group, release)
-            if not _is_known(origin, baseline) and (
+            if not origin.is_known(baseline) and (
                 error := (yield from self._count(group, release, entry))
             ):
                 found.append(error._replace(began_in=self._name_other(origin.first, release)))
@@ -332,55 +316,21 @@ class ReleaseReview:
         return found._replace(new=new, rising=rising)
 
     def _judge_callers(self, group: str, release: Release) -> Slowly[list[ErrorInRelease]]:
-        """The callers of a canonical group that are new or rising."""
-        shared, found = self._known.shared, list[ErrorInRelease]()
-        names = sort_by_caller(shared, group)
-        for caller, function in name_callers(shared, names).items():
-            # With a merge, a person has said that this error is the same as another one, so it is not judged alone.
-            if any(is_merged_by_person(shared, each) for each in names[caller]):
-                continue
-            if error := (yield from self._judge_caller(group, names[caller], release)):
-                found.append(error._replace(caller=caller, function=function))
+        """The rows of the callers of a canonical group that are new or rising."""
+        found: list[ErrorInRelease] = []
+        for each in (
+            yield from self._caller_judge.find_changed(group, release, self.find_baseline(release))
+        ):
+            error = yield from self._describe(
+                group, release, each.counted, may_be_muted=each.is_accepted
+            )
+            is_muted = not each.is_accepted and (yield from self._is_muted(group, release.service))
+            error = error._replace(caller=each.name, function=each.function, is_bug_muted=is_muted)
+            if not each.surge:
+                found.append(error._replace(began_in=self._name_other(each.first_release, release)))
+            elif error.ignored in _DOUBTFUL:
+                found.append(error._replace(surge=each.surge))
         return found
-
-    def _judge_caller(
-        self, group: str, names: list[str], release: Release
-    ) -> Slowly[ErrorInRelease | None]:
-        """`names` are the names of one caller, the oldest first."""
-        parts = yield from self._read_caller(names, release)
-        own, baseline = self._counter.count(parts, release.key), self.find_baseline(release)
-        first = date_groups(names, self._known, release.service.__eq__) if own.total else None
-        if first is None:
-            return None
-        is_new = not _is_known(_Origin(first.release, frozenset(list_releases(parts))), baseline)
-        environment = self._counter.environment
-        surge = (
-            None
-            if is_new
-            else find_surge(release, own.selected, parts, baseline, environment, self._now)
-        )
-        if not is_new and not surge:
-            return None
-        is_accepted = self._is_accepted(group, names[0], first.at, release.service)
-        error = yield from self._describe(group, release, own, may_be_muted=is_accepted)
-        if not is_accepted and (yield from self._is_muted(group, release.service)):
-            error = error._replace(is_bug_muted=True)
-        if is_new:
-            return error._replace(began_in=self._name_other(first.release, release))
-        return error._replace(surge=surge) if error.ignored in _DOUBTFUL else None
-
-    def _read_caller(self, names: list[str], release: Release) -> Slowly[list[Part]]:
-        signatures = [each for name in names for each in self._known.ledger.all_signatures_of(name)]
-        return self._counter.read_signatures(signatures, release.service)
-
-    def _is_accepted(self, group: str, caller: str, first_seen: float, service: str) -> bool:
-        """Whether the caller had occurred when its bug was muted or declined. A later caller has only a copied mute."""
-        shared = self._known.shared
-        if (mute := shared.find(kinds.MUTE, caller)) and mute.value and is_by_person(mute):
-            return True
-        closing = find_closing(shared, group, self._policy.repository_of(service))
-        # GitHub's times have whole seconds.
-        return bool(closing and closing.meaning == "declined" and first_seen <= closing.at + 1)
 
     def _find_unclear(self, release: Release) -> Slowly[list[OutageInRelease]]:
         """An outage is accepted if it is muted, or if all of its errors are."""
@@ -420,16 +370,16 @@ class ReleaseReview:
         is_alone = entry.signature == group and len(joined(self._known.shared, group)) == 1
         return is_alone and len(entry.sources.services) == 1
 
-    def _find_origin(self, entry: Entry, group: str, release: Release) -> Slowly[_Origin]:
+    def _find_origin(self, entry: Entry, group: str, release: Release) -> Slowly[Origin]:
         # If the first time is older than the summary, it may come from another service.
         summary = self._known.ledger.summaries.get(entry.signature)
         is_plain = self._is_whole(entry, group) and summary and summary.first == entry.first
         if is_plain and entry.sources.releases is not None:
-            return _Origin(entry.first_release, entry.sources.releases)
+            return Origin(entry.first_release, entry.sources.releases)
         if (key := (group, release.service)) not in self._origins:
             first = find_first_seen(group, self._known, release.service.__eq__)
             parts = yield from self._counter.read_parts(group, release.service)
-            self._origins[key] = _Origin(
+            self._origins[key] = Origin(
                 first.release if first else UNNAMED, frozenset(list_releases(parts))
             )
         return self._origins[key]
@@ -510,12 +460,6 @@ def _with_gravity(error: ErrorInRelease, counts: Sequence[Kind | Tally | Total])
     return error._replace(
         is_critical=any(each.severity == CRITICAL for each in counts),
         has_ended_program=any(each.ended for each in counts),
-    )
-
-
-def _is_known(origin: _Origin, baseline: Baseline) -> bool:
-    return baseline.makes_known(origin.first) or any(
-        baseline.makes_known(name) for name in origin.releases if name != OTHER
     )
 
 

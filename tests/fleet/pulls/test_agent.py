@@ -36,6 +36,18 @@ printf 'from greet import greet\\ndef test_greet(): assert greet("you") == "Hell
 """
 
 
+def start_with_model(start, shop, address):
+    return start(
+        changed={
+            "pulls.repositories": [shop.name],
+            "pulls.model": "openai/gpt-5",
+            "pulls.environment": list(INDEX),
+        },
+        environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+        program=EAGER,
+    )
+
+
 def wait_for_drafts(shop, node, count):
     """The newest one."""
     end = time.monotonic() + 1800
@@ -50,15 +62,7 @@ def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
     files = PROJECT | {"greet.py": 'greet = lambda name: f"Helo, {name}"\n'}
     shop.hub.steer("/commits", {"repository": shop.name, "files": files})
     with serve_model("env", REPAIR, PROVE, EXPLAIN, FINISH, GREET) as (address, requests):
-        node = start(
-            changed={
-                "pulls.repositories": [shop.name],
-                "pulls.model": "openai/gpt-5",
-                "pulls.environment": list(INDEX),
-            },
-            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
-            program=EAGER,
-        )
+        node = start_with_model(start, shop, address)
         node.report({"type": "ZeroDivisionError", "message": "division by zero", "count": 3})
         first = wait_for_drafts(shop, node, 1)
         issue = {
@@ -86,15 +90,7 @@ def test_bug_with_several_callers_becomes_one_draft(shop, start):
     failing = "mean.mean: return sum(values) / len(values)"
     pages = ("cart", "search", "invoice", "refund", "offers")
     with serve_model(REPAIR, PROVE, EXPLAIN, FINISH) as (address, requests):
-        node = start(
-            changed={
-                "pulls.repositories": [shop.name],
-                "pulls.model": "openai/gpt-5",
-                "pulls.environment": list(INDEX),
-            },
-            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
-            program=EAGER,
-        )
+        node = start_with_model(start, shop, address)
         node.report(*(make_failure(f"views.{each}: show_{each}()", failing) for each in pages))
         draft = wait_for_drafts(shop, node, 1)
         node.report(make_failure("views.account: show_account()", failing, count=3))

@@ -144,7 +144,7 @@ class Summaries:
         return {cause for cause, names in self._causes.items() if len(names) >= least}
 
     def count_errors_caused_by(self, cause: str) -> int:
-        """An upper bound, which costs nothing."""
+        """The result is an upper bound, which needs no access to the disk."""
         return len(self._causes.get(cause, ()))
 
     def groups_caused_by(self, cause: str) -> set[str]:

@@ -18,7 +18,7 @@ _Calls = Mapping[str, Sequence[str]]  # by the name of the error, the outermost 
 class ListedCaller(NamedTuple):
     name: str  # This is the original name of its error.
     head: str  # It is empty for the error that the others have joined, and for one that a person has merged.
-    function: str  # This function tells it from the other callers. If one function is not enough, there are two.
+    function: str  # This function identifies the caller. If one function is ambiguous, there are two.
     total: int  # These are its occurrences within 30 days, under all its names.
 
 

@@ -237,8 +237,8 @@ class CallerRow(msgspec.Struct, frozen=True, kw_only=True):
     """One of the errors that are joined because they fail alike in one function."""
 
     name: str
-    head: str  # This is the error that it has joined. It is empty for that error itself.
-    function: str  # This function tells it from the other callers.
+    head: str  # This is the error that the caller has joined. It is empty if the caller has joined none.
+    function: str  # This function identifies the caller.
     total: int  # These are its occurrences within 30 days.
 
 

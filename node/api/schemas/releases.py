@@ -70,7 +70,7 @@ class ReleaseError(msgspec.Struct, frozen=True, kw_only=True):
     # If the row counts only one caller of a joined bug, these are that caller's function and the name of the bug.
     caller: str = ""
     caller_of: str = ""
-    bug_muted: bool = False  # That bug was muted or declined before this caller joined it.
+    bug_muted: bool = False  # The bug was already muted or declined when the caller was added to it.
 
 
 class ErrorGroup(msgspec.Struct, frozen=True):

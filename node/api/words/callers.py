@@ -11,7 +11,7 @@ SHOWN = 20  # A list names this many callers.
 EXPLANATION = "they fail alike in one function, so they count as one error"
 
 MUTED_BEFORE = (
-    "The bug was muted or declined before this caller joined it. To accept the caller too, run:"
+    "The bug is muted or declined, but that does not cover this caller. To accept it too, run:"
 )
 
 
@@ -20,7 +20,7 @@ def write_split_command(caller: CallerRow) -> str:
 
 
 def explain_heads(callers: Sequence[CallerRow]) -> list[str]:
-    """The command of a head does more than the others."""
+    """Warnings that splitting a head separates all its callers."""
     joined = Counter(each.head for each in callers)
     return [
         f"{joined[each.name]:,} callers have joined {each.name[:NAME]}, so its command separates all of them."
@@ -30,16 +30,16 @@ def explain_heads(callers: Sequence[CallerRow]) -> list[str]:
 
 
 def explain_split(ended: int, *, has_joins: bool) -> list[str]:
-    """Notes about a split that has ended this many joins. It may have undone only a merge or a pattern."""
+    """The notes for the answer to `split`. `ended` is the number of joins that the command has ended."""
     if ended > 1:
         return [
-            f"The {ended:,} callers that had joined it are now separate errors, too.",
-            "The fleet does not join them again. To group some of them: aggregator merge",
+            f"Its {ended:,} other callers are now separate errors too, and stay separate.",
+            "To group some of them again, use `aggregator merge`.",
         ]
     return ["Joined callers remain one error, with one issue."] if has_joins and not ended else []
 
 
 def describe_judged_caller(error: ReleaseError) -> str:
-    """Such as `views.pay, a new caller of the known bug s1-4765a61f`."""
+    """An example is `views.pay, a new caller of the known bug s1-4765a61f`."""
     change = "rising" if error.peak else "new"
     return f"{error.caller}, a {change} caller of the known bug {error.caller_of[:NAME]}"

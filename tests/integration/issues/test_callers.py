@@ -424,7 +424,7 @@ async def test_split_says_what_has_happened_to_the_callers(node):
     await node.order("merge", head, await node.fail("cart", kind="ValueError", message="no price"))
     assert await split(head) == "Joined callers remain one error, with one issue."
     assert await split(callers[0]) == ""
-    assert (await split(head)).startswith("The 2 callers that had joined it are now separate errors")
+    assert (await split(head)).startswith("Its 2 other callers are now separate errors")
 
 
 async def test_mute_during_a_partition_counts_as_if_it_had_come_before_the_join(node):
@@ -553,7 +553,7 @@ async def test_bug_whose_release_was_rolled_back_gets_the_rollback_line(node):
     assert "This error has occurred only in release 2.5, which no longer runs." in node.body()
 
 
-# What people see
+# The commands and the web page
 
 
 async def test_show_explain_and_markdown_list_each_caller_with_its_command(node):

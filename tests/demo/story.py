@@ -60,8 +60,19 @@ def allow_issues(stage: Stage) -> str:
     return f"{stage.order[0]} creates them; if it fails, {', then '.join(stage.order[1:])}"
 
 
+def crash_filer_last(stage: Stage, programs: Sequence[cast.Program]) -> None:
+    """Run one program on each machine, so that the third occurrence, which makes the error due, is the filer's own.
+
+    Otherwise the filer could learn that the error is due a moment before it receives the third count, and its issue
+    would say "2 times".
+    """
+    stage.run([each for each in programs if each.node != stage.order[0]])
+    watch.wait_counted(stage)
+    stage.run([each for each in programs if each.node == stage.order[0]])
+
+
 def crash_checkout(stage: Stage) -> str:
-    stage.run(cast.checkouts())
+    crash_filer_last(stage, cast.checkouts())
     return f"checkout.py crashed once on each of {len(NODES)} machines"
 
 
@@ -190,7 +201,7 @@ def file_rest(stage: Stage) -> str:
 def miss_package(stage: Stage) -> str:
     worker = (SHOP / "thumbnails.py").read_text()
     stage.hub.commit({"thumbnails.py": worker, "requirements.txt": REQUIREMENTS})
-    stage.run(cast.without_yaml())
+    crash_filer_last(stage, cast.without_yaml())
     watch.wait_filed(stage, "thumbnails")
     return f"No module named 'yaml' on {len(NODES)} machines; {watch.filed_by(stage, 'thumbnails')}"
 

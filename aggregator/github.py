@@ -290,12 +290,15 @@ class Issue(msgspec.Struct, frozen=True):
     closed_by: str = ""  # login
     assignees: tuple[str, ...] = ()  # logins
     has_milestone: bool = False
+    updated_at: float = 0.0  # Unix seconds
+    comments: int = 0  # their number
 
 
 class Comment(NamedTuple):
     body: str
     author: str
     id: int = 0  # later comments have higher ones
+    at: float = 0.0  # Unix seconds
 
 
 class Rights(NamedTuple):
@@ -542,7 +545,7 @@ class Head(NamedTuple):
 
 
 class IssueEvent(NamedTuple):
-    kind: str  # labeled, cross-referenced, connected, reopened, assigned, milestoned
+    kind: str  # labeled, cross-referenced, connected, reopened, assigned, milestoned, unmarked_as_duplicate
     id: int
     actor: str
     at: float  # Unix seconds
@@ -558,7 +561,7 @@ class ReadHead(Call[Head], frozen=True):
 
 
 class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
-    """The labels, milestones, links, assignees and reopenings that an issue got, the oldest first."""
+    """The events of an issue, the oldest first. `IssueEvent` lists their kinds."""
 
     repository: str
     number: int

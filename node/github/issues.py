@@ -149,6 +149,8 @@ class WireIssue(msgspec.Struct, frozen=True):
     repository_url: str = ""
     assignees: tuple[WireUser | None, ...] | None = None
     milestone: Any = None
+    updated_at: datetime | None = None
+    comments: int = 0
 
     @property
     def repository(self) -> str:
@@ -160,6 +162,7 @@ class WireComment(msgspec.Struct, frozen=True):
     body: str | None = None
     user: WireUser | None = None
     id: int = 0
+    created_at: datetime | None = None
 
 
 def issue_of(wire: WireIssue, repository: str) -> Issue:
@@ -175,10 +178,12 @@ def issue_of(wire: WireIssue, repository: str) -> Issue:
         author=_login(wire.user),
         author_association=wire.author_association,
         created_at=wire.created_at.timestamp(),
-        closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
+        closed_at=_seconds(wire.closed_at),
         closed_by=_login(wire.closed_by),
         assignees=tuple(user.login for user in wire.assignees or () if user),
         has_milestone=wire.milestone is not None,
+        updated_at=_seconds(wire.updated_at),
+        comments=wire.comments,
     )
 
 
@@ -195,7 +200,14 @@ def read_issues(repository: str, text: str, *, pulls: bool) -> list[Issue]:
 def read_comments(text: str) -> list[Comment]:
     """The comments of one page, with only the beginning of their texts, where our marker is."""
     comments = msgspec.json.decode(text, type=list[WireComment])
-    return [Comment((each.body or "")[:COMMENT_CHARS], _login(each.user), each.id) for each in comments]
+    return [
+        Comment((each.body or "")[:COMMENT_CHARS], _login(each.user), each.id, _seconds(each.created_at))
+        for each in comments
+    ]
+
+
+def _seconds(moment: datetime | None) -> float:
+    return moment.timestamp() if moment else 0.0
 
 
 def _login(user: WireUser | None) -> str:

@@ -51,7 +51,7 @@ def read_events(repository: str, text: str) -> list[IssueEvent]:
             events.append(event._replace(assignee=wire.assignee.login if wire.assignee else ""))
         elif source and source.repository.lower() == repository.lower():
             events.append(event._replace(source=source.number))
-        elif wire.event in ("connected", "reopened", "milestoned"):
+        elif wire.event in ("connected", "reopened", "milestoned", "unmarked_as_duplicate"):
             events.append(event)
     return events
 

@@ -21,7 +21,7 @@ it a collaborator at the same time.
     GET    /issues?repository=                                         every issue, also deleted ones, with comment_list
     POST   /issues        {action, login, permission, number, ...}     as a person: open {title, body, labels}, close
                           {state_reason, duplicate_of}, reopen, edit {title, body}, comment {body}, label and unlabel
-                          {labels}, assign {assignees}, lock, unlock, transfer {to}, delete,
+                          {labels}, assign {assignees}, lock, unlock, transfer {to}, delete, unmark_duplicate,
                           open_pull {head, base, title, body, draft}, ready {draft}, merge {method}
     POST   /runs          {workflow, path, event, branch, sha, title, conclusion, status, created_at,
                           seconds, times, fork, jobs: [{name, conclusion, steps, log, seconds, runner, annotations}]}

@@ -75,7 +75,7 @@ class Faults:
 class Stored:
     """An issue with data that only GitHub knows. `shown`: the time at which lists show its latest change."""
 
-    def __init__(self, issue: Issue, shown: Callable[[], float]) -> None:
+    def __init__(self, issue: Issue, shown: Callable[[], float], now: Callable[[], float]) -> None:
         self.deleted = False  # 410
         self.hidden = False  # 404, as if the token has no access
         self.comments: list[Comment] = []
@@ -83,7 +83,7 @@ class Stored:
         self.duplicate_of = 0
         self.unlisted = False  # no list ever shows it
         self.creator: object = None  # the process that created it
-        self._shown = shown
+        self._shown, self._now = shown, now
         self._versions = [(shown(), issue)]
 
     @property
@@ -93,6 +93,7 @@ class Stored:
 
     @issue.setter
     def issue(self, issue: Issue) -> None:
+        issue = msgspec.structs.replace(issue, updated_at=self._now(), comments=len(self.comments))
         self._versions.append((max(self._shown(), self._versions[-1][0]), issue))
 
     def listed(self, now: float) -> Issue | None:
@@ -214,6 +215,17 @@ class VirtualGitHub:
         )
         self.on_change()
 
+    def comment(self, number: int, body: str, by: str = "maintainer", repository: str = "") -> None:
+        stored = self._there(repository or self.repository, number)
+        stored.comments.append(Comment(body, by, at=self.world.now))
+        stored.issue = stored.issue
+
+    def unmark_duplicate(self, number: int, by: str = "maintainer") -> None:
+        """A person presses GitHub's *Undo* beside the mark."""
+        stored = self._there(self.repository, number)
+        stored.events.append(IssueEvent("unmarked_as_duplicate", 0, by, self.world.now))
+        stored.duplicate_of, stored.issue = 0, stored.issue
+
     def edit(self, number: int, body: str) -> None:
         """A person edits the body of an issue."""
         stored = self.issues[number]
@@ -305,7 +317,7 @@ class VirtualGitHub:
             case AddComment(number=number, body=body):
                 if number in self.locked:
                     raise Rejected(Reason.LOCKED, "Unable to create comment because issue is locked.")
-                return self._there(call.repository, number).comments.append(Comment(body, BOT))
+                return self.comment(number, body, BOT, call.repository)
             case AddLabels(number=number):
                 if any(each in EMOJI for each in call.labels):
                     raise Rejected(Reason.REJECTED, "Validation Failed")
@@ -401,7 +413,7 @@ class VirtualGitHub:
             created_at=self.world.now,
             closed_at=0.0,
         )
-        stored = self.issues[number] = Stored(issue, self._shown)
+        stored = self.issues[number] = Stored(issue, self._shown, lambda: self.world.now)
         if author == BOT:
             stored.creator = self.process
             if self.late > LATE:

@@ -24,6 +24,7 @@ from aggregator.github import (
     ReadSample,
     SaveDecision,
     SaveFact,
+    SaveOrder,
     Steps,
     Unsure,
 )
@@ -54,7 +55,7 @@ T = TypeVar("T")
 WINDOW = 900
 LOOKBACK = 86_400.0
 CALL = 0.3  # seconds that GitHub needs for an answer
-LOCAL = (Compute, Elapsed, ReadSample, SaveFact, SaveDecision)
+LOCAL = (Compute, Elapsed, ReadSample, SaveFact, SaveDecision, SaveOrder)
 
 
 class Killed(Exception):
@@ -224,6 +225,9 @@ class Desk:
                 self.known.shared.put_fact(key, fact)
             case SaveDecision(kind=kind, subject=subject, value=value):
                 self.rule(kind, subject, value)
+            case SaveOrder(decisions=decisions):
+                for change in decisions:
+                    self.rule(*change)
             case _:
                 raise AssertionError(f"no such call: {call}")
         return None

@@ -47,6 +47,13 @@ async def reopened(ask: Ask) -> Issue:
     return ask.issue
 
 
+async def unmarked(ask: Ask) -> Issue:
+    """A person presses *Undo* beside the mark of a duplicate. The issue stays closed."""
+    ask.issue.duplicate_of = None
+    issues.touched(ask.world, ask.issue, ask.now, ask.person, "unmarked_as_duplicate")
+    return ask.issue
+
+
 async def edited(ask: Ask) -> Issue:
     issues.edit(ask.world, ask.issue, ask.person, ask.now, ask.body.get("title"), ask.body.get("body"))
     return ask.issue
@@ -134,6 +141,7 @@ ACTIONS: dict[str, Callable[[Ask], Awaitable[Issue]]] = {
     "open": opened,
     "close": closed,
     "reopen": reopened,
+    "unmark_duplicate": unmarked,
     "edit": edited,
     "comment": commented,
     "label": labelled,

@@ -34,6 +34,7 @@ FEATURES = {
     "renames": "which errors continue an earlier one after a refactoring",
     "upgrades": "which errors an upgrade has renamed",
     "callers": "which errors are callers of one faulty function",
+    "duplicates": "which issues a person has closed as duplicates",
 }
 
 

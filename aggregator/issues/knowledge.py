@@ -255,13 +255,20 @@ def all_totals(
 
 
 def filed_number(group: str, repository: str, shared: SharedState) -> int:
-    """The lowest issue number of a canonical group and all that are joined with it; 0 if none is filed."""
-    numbers: list[int] = []
+    """The issue that stands for a canonical group and all that are joined with it; 0 if none is filed.
+
+    It is the lowest number, except for issues that a person has closed as a duplicate of another one among them.
+    """
+    groups: dict[int, str] = {}  # by number
     for each in joined(shared, group):
         fact = shared.fact(FactKey(repository, each, generation_of(shared, each, repository)))
         if fact and fact.state is IssueState.FILED:
-            numbers.append(fact.number)
-    return min(numbers, default=0)
+            groups[fact.number] = each
+    if len(groups) < 2:
+        return min(groups, default=0)
+    marks = filter(None, (shared.read(kinds.DUPLICATE, each, repository) for each in groups.values()))
+    duplicates = {each.number for each in marks if each.original in groups}
+    return min(groups.keys() - duplicates or groups)
 
 
 def find_closing(shared: SharedState, group: str, repository: str) -> Closing | None:

@@ -260,15 +260,20 @@ def comment_once(
 
 def has_comment(settings: FilingSettings, issue: Issue, event: str) -> Steps[bool]:
     """Whether our issue has a comment for `event`. A stranger with an old invitation can forge its marker."""
-    comments = yield from ask(ListComments(issue.repository, issue.number))
-    marked = (each for each in comments if has_event(settings.marker_key, each.body, event))
-    authors = {each.author.lower() for each in marked} - {""}
+    authors = yield from list_event_authors(settings, issue, event)
     if authors & {settings.login.lower(), issue.author.lower()}:
         return True
     for author in sorted(authors):
         if (yield from ask(ReadRights(issue.repository, author))).triage:
             return True
     return False
+
+
+def list_event_authors(settings: FilingSettings, issue: Issue, event: str) -> Steps[set[str]]:
+    """The logins, in lower case, whose comments have the marker of `event`."""
+    comments = yield from ask(ListComments(issue.repository, issue.number))
+    marked = (each for each in comments if has_event(settings.marker_key, each.body, event))
+    return {each.author.lower() for each in marked} - {""}
 
 
 # Duplicates
@@ -296,10 +301,15 @@ def close_duplicates(
 def find_duplicates(
     listed: IssueList, canonical: Callable[[str], str]
 ) -> list[tuple[list[int], list[str]]]:
-    """The open issues that share a canonical group: their numbers, and the groups that their markers name."""
+    """The open issues that share a canonical group: their numbers, and the groups that their markers name.
+
+    A duplicate that a person has reopened is left out, because its merge is about to end (see `life.duplicates`).
+    """
     shared: dict[str, list[OwnIssue]] = {}
     for group, issues in listed.by_group.items():
-        shared.setdefault(canonical(group), []).extend(found for found in issues if found.issue.open)
+        for found in issues:
+            if found.issue.open and not listed.filed.find_duplicate(group, found.issue.number):
+                shared.setdefault(canonical(group), []).append(found)
     duplicates: list[tuple[list[int], list[str]]] = []
     for issues in shared.values():
         numbers = sorted({found.issue.number for found in issues})

@@ -18,6 +18,7 @@ from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.closings import is_duplicate
+from aggregator.issues.life.duplicates import renew_marks
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.quiet import tend_quiet_issues
 from aggregator.issues.life.review import find_filed, review
@@ -61,7 +62,9 @@ def run(
         ours = yield from find_filed(filed, issues, settings.login, job.now)
         settings = with_numbers(settings, ((ours[each], each.group, each.generation) for each in ours))
         settings = yield from with_triagers(settings, job.repository, issues)
-        outdated = yield from release_declined(filed, ours, settings)
+        outdated = yield from renew_marks(filed, ours, settings)
+        ours = {each: filed.interpret(each, issue) for each, issue in ours.items()}
+        outdated |= yield from release_declined(filed, ours, settings)
         ours |= yield from reopen_oldest(filed, ours, settings)
         here = {
             each.number: each for each in (*issues, *ours.values()) if each.repository == job.repository

@@ -33,6 +33,7 @@ from aggregator.state.declaration import (
     Declared,
     has_type,
 )
+from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
@@ -97,6 +98,8 @@ SUPPRESS = Declared("suppress", OF_ISSUE, str)
 # a number that is raised to file the group again
 GENERATION = Declared("generation", OF_ISSUE, int, has_type(Whole))
 CLOSING = Declared("closing", OF_ISSUE, Closing)  # the last closing of its issue
+# whether a person has closed the issue of this very group as a duplicate, written by the filer
+DUPLICATE = Declared("duplicate", OF_ISSUE, DuplicateMark)
 RESOLVE = Declared("resolve", OF_GROUP, Resolution)  # the last order to resolve it
 # earlier closings of its issue, written by the filer
 ISSUE_LOG = Declared("issue-log", OF_ISSUE, IssueLog)

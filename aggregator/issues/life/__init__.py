@@ -2,7 +2,8 @@
 
 - Every node judges whether an error is open, resolved or back: `returns`, with `endings` and `releases`.
 - The filer learns what people did: `review` in each run, `changes` between runs. `closings` and `stale` say what a
-  closing means, and `filed` knows the issues by number.
+  closing means, and `filed` knows the issues by number. `duplicates` and `duplicate_comments` follow the people who
+  close an issue as a duplicate.
 - The filer edits, closes and reopens: `update` asks for a plan, `recurrence` makes it, and `turns` carries it out.
   `regression` adds the last changes to its comment, and `quiet` closes the issue of an error that has stopped.
 - `release_order`, `deployments` and `baseline` tell which release replaced which. `rollbacks` notes in an issue that

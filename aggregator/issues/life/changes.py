@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from aggregator.github import Call, Issue, Steps, ask
+from aggregator.issues.life.duplicates import renew_marks
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.review import review
 from aggregator.issues.listing import with_numbers
@@ -63,9 +64,13 @@ def review_changes(
             if read_shown_pattern(issue.body) or not pattern_of(filed.shared, each.group)
         }
         settings = with_numbers(settings, ((ours[each], each.group, each.generation) for each in ours))
+        yield from renew_marks(filed, ours, settings)
+        ours = {each: filed.interpret(each, issue) for each, issue in ours.items()}
         yield from review(filed, ours, settings, retries, now)
     last.etag, last.states = etag, frozenset(map(_state_of, issues)) or last.states
 
 
 def _state_of(issue: Issue) -> object:
-    return issue.number, issue.open, issue.closed_at, issue.state_reason, issue.assignees
+    """After a closing, any change may mark the issue as a duplicate, or take that back."""
+    after_closing = None if issue.open else (issue.updated_at, issue.comments)
+    return issue.number, issue.open, issue.closed_at, issue.state_reason, issue.assignees, after_closing

@@ -5,9 +5,9 @@
 | by the filer, because a person resolved the error | fixed |
 | with a label such as `stale`, or by an app as not planned | automatic: nobody has decided anything |
 | as not planned, by a person with triage access | declined |
-| as a duplicate | that of its original |
+| as a duplicate, by its reason or by a comment (see `duplicates`) | that of its original |
 | as a duplicate of an issue that a stranger has closed, or that is gone or hidden | fixed |
-| by us as a duplicate, but an operator has split the two errors since | automatic |
+| as a duplicate, but an operator has split the two errors since | automatic |
 | in any other way | fixed |
 
 An app that closes an issue as completed usually acts for a person: it has merged a fix, or it mirrors another tracker.
@@ -27,6 +27,7 @@ from aggregator.github import (
     save_decision,
     try_ask,
 )
+from aggregator.issues.life.duplicate_comments import find_stated_original
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.releases import count_before, failed_before
 from aggregator.issues.life.returns import Progress, find_progress
@@ -37,6 +38,7 @@ from aggregator.issues.triage.lookups import describe_closing, find_log
 from aggregator.reason import Reason
 from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning
+from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.triage import KEPT, Deed, IssueLog
 
 ORDER_MARK = "<!-- error-aggregator-order "  # begins the hidden line that `resolve` leaves in an issue
@@ -211,16 +213,15 @@ def is_duplicate(issue: Issue) -> bool:
 
 def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
     """The end of the chain of duplicates; `issue` itself if the chain does not count; None if it has no end."""
-    original = issue
+    original, number = issue, (yield from _find_own_original(case, issue))
     for step in range(STEPS):
-        number = yield from ask(DuplicateOf(original.repository, original.number))
         if number is None:
             break
         found = (yield from read_visible_issue(original.repository, number)) if number else None
         if found is None or (step == 0 and (yield from was_split(case, issue, found))):
             return issue
-        original = found
-        if not is_duplicate(original):
+        original, number = found, (yield from _find_next_original(case, issue, found))
+        if not is_duplicate(original) and not number:
             return original
         # Its author can make it a duplicate of any issue, even after a maintainer has closed it.
         is_ours = read_own_issue(case.settings, original)
@@ -229,17 +230,44 @@ def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
     return None
 
 
+def _find_own_original(case: Case, issue: Issue) -> Steps[int | None]:
+    """The answer of `DuplicateOf` for the error's own issue. Its mark also knows the original that a comment names."""
+    if mark := _find_mark(case, issue):
+        return mark.original
+    return (yield from ask(DuplicateOf(issue.repository, issue.number)))
+
+
+def _find_next_original(case: Case, issue: Issue, original: Issue) -> Steps[int | None]:
+    """The answer of `DuplicateOf` for the original of `issue`, which a comment may call a duplicate, too."""
+    if is_duplicate(original):
+        return (yield from ask(DuplicateOf(original.repository, original.number)))
+    if original.open or read_own_issue(case.settings, original):
+        return 0
+    is_judged = is_recorded(
+        case.filed.closing(case.group), original, max(issue.closed_at, original.closed_at)
+    )
+    return 0 if is_judged else (yield from find_stated_original(original))
+
+
+def _find_mark(case: Case, issue: Issue) -> DuplicateMark | None:
+    is_own = (issue.repository, issue.number) == (case.filed.repository, case.number)
+    return case.filed.find_duplicate(case.group, case.number) if is_own else None
+
+
 def _has_left_original(case: Case, issue: Issue) -> Steps[bool]:
-    number = yield from ask(DuplicateOf(issue.repository, issue.number))
+    number = yield from _find_own_original(case, issue)
     original = (yield from read_visible_issue(issue.repository, number)) if number else None
     return original is not None and (yield from was_split(case, issue, original))
 
 
 def was_split(case: Case, issue: Issue, original: Issue) -> Steps[bool]:
-    """Whether this fleet closed `issue` because two errors were merged, and they are not merged any more.
+    """Whether the errors of the two issues were merged when `issue` was closed, and are not merged any more.
 
-    If a person closed it, this process looks only once, because strangers can make the list of comments long.
+    Without a mark, only the filer's comment tells. This process looks for it only once, because strangers can make the
+    list of comments long.
     """
+    if mark := _find_mark(case, issue):
+        return bool(mark.group) and mark.group not in joined(case.filed.shared, case.group)
     other = read_own_issue(case.settings, original)
     if other and other.group in joined(case.filed.shared, case.group):
         return False

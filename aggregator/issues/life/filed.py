@@ -7,6 +7,8 @@ one more sign.
 
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, has_marker
 from aggregator.issues.knowledge import (
@@ -26,6 +28,7 @@ from aggregator.issues.task import OWN_LABEL
 from aggregator.issues.text.content import Bundle, bundle
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined, kinds
 from aggregator.state.closing import Closing
+from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.outages import outage_of
 from aggregator.steps import finish
 
@@ -70,6 +73,22 @@ class Filed:
         """The issue with this number, if it belongs to the group or to one that is merged with it."""
         issues = filter(None, map(self.issue_of, sorted(joined(self.shared, group))))
         return next((each for each in issues if each.number == number), None)
+
+    def mark_of(self, known: FiledIssue) -> DuplicateMark | None:
+        mark = self.shared.read(kinds.DUPLICATE, known.group, self.repository)
+        return mark if mark and mark.number == known.number else None
+
+    def find_duplicate(self, group: str, number: int) -> DuplicateMark | None:
+        """The mark of this issue, if a person has closed it as a duplicate. `find` explains the arguments."""
+        known = self.find(group, number)
+        mark = known and self.mark_of(known)
+        return mark if mark and mark.original else None
+
+    def interpret(self, known: FiledIssue, issue: Issue) -> Issue:
+        """The issue with the reason `duplicate`, if a comment has marked its present closing as such."""
+        mark = self.mark_of(known)
+        is_marked = mark and mark.original and not issue.open and mark.closed_at == int(issue.closed_at)
+        return replace(issue, state_reason="duplicate") if is_marked else issue
 
     def covered(self, group: str, now: float) -> Bundle | None:
         """The bundle of a group that an outage covers, unless its own issue is known."""

@@ -11,6 +11,7 @@ from hashlib import blake2b
 from aggregator.github import EditIssue, Failure, Issue, ReadIssue, Steps, ask, save_decision, try_ask
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
+from aggregator.issues.life.duplicates import mark_issue
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.first_time import share_first_time
 from aggregator.issues.listing import read_own_issue
@@ -122,7 +123,8 @@ def review_issue(case: Case) -> Steps[None]:
         body = with_mute(issue.body, filed.shared.read(kinds.MUTE, case.group))
         if body != issue.body:
             yield from try_ask(EditIssue(issue.repository, issue.number, body=body))
-    standing = yield from read_standing(case, issue)
+    marked = yield from mark_issue(case, issue)
+    standing = marked and (yield from read_standing(case, marked))
     if standing is None or not filed.is_main(case.group, case.number):  # perhaps refiled meanwhile
         return
     is_declined = standing.closing is not None and standing.closing.meaning == "declined"

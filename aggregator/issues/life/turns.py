@@ -1,5 +1,7 @@
 """Closes, reopens and edits an issue as a plan says, for all kinds. Each step may be repeated."""
 
+from msgspec.structs import replace
+
 from aggregator.github import (
     AddLabels,
     EditIssue,
@@ -12,6 +14,7 @@ from aggregator.github import (
 )
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.life.closings import Case, case_of, record_reopening
+from aggregator.issues.life.duplicates import mark_issue
 from aggregator.issues.life.stale import stale_labels
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.text.render import with_line as with_line
@@ -42,6 +45,8 @@ def follow_plan(work: Work, issue: Issue, plan: IssuePlan) -> Steps[None]:
     yield from change_issue(case_of(work), issue, plan)
     if plan.open:
         yield from record_reopening(case_of(work), work.task.now)
+        if issue.number == work.task.number:
+            yield from mark_issue(case_of(work), replace(issue, open=True))
     if plan.provenance:
         yield from save_decision(
             kinds.PROVENANCE, work.task.group, work.task.repository, value=plan.provenance

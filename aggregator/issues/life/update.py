@@ -5,7 +5,7 @@ Some cases are the same for all kinds:
 | the issue is | action |
 |---|---|
 | declined | never file again, until a person changes that (see `review`) |
-| closed as a duplicate of an issue of ours | continue with that one |
+| closed as a duplicate of an issue of ours | continue with that one (see `duplicates`) |
 | deleted | never file again, unless an operator refiles |
 | moved | follow once. If this fleet may not write there, a new issue takes the place of a reopening |
 
@@ -27,8 +27,10 @@ from aggregator.github import (
 )
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.kinds.interface import IssuePlan
+from aggregator.issues.knowledge import filed_number
 from aggregator.issues.life import recurrence
 from aggregator.issues.life.closings import address_of, case_of, is_recorded, read_standing
+from aggregator.issues.life.duplicates import mark_issue
 from aggregator.issues.life.turns import follow_plan
 from aggregator.issues.listing import Work, with_numbers
 from aggregator.issues.task import Outcome
@@ -142,7 +144,11 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
 def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     """Apply the table to an issue that was just read."""
     task = work.task
-    standing = yield from read_standing(case_of(work), issue)
+    marked = yield from mark_issue(case_of(work), issue)
+    if marked is None:  # The task has the counts from before a merge or a split.
+        number = filed_number(task.group, task.repository, work.listed.filed.shared)
+        return task.outcome("filed", Reason.UP_TO_DATE, number, again=SOON)
+    standing = yield from read_standing(case_of(work), marked)
     if standing is None:
         return filed_as(work, issue, Reason.DUPLICATE_LOST)
     issue, closing = standing

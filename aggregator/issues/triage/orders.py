@@ -83,8 +83,12 @@ def expired_mutes(shared: SharedState, now: float) -> list[Decision]:
 
 def mute_groups(shared: SharedState, groups: Iterable[str], mute: Mute | None) -> list[Change]:
     """None unmutes. Each merged group gets the order, so that it survives a split."""
-    every = {each for group in groups for each in joined(shared, group)}
-    return [kinds.MUTE.change(each, value=_with_head(shared, each, mute)) for each in sorted(every)]
+    return mute_names(shared, {each for group in groups for each in joined(shared, group)}, mute)
+
+
+def mute_names(shared: SharedState, names: Iterable[str], mute: Mute | None) -> list[Change]:
+    """`mute_groups` for exactly these groups, without those that are merged with them."""
+    return [kinds.MUTE.change(each, value=_with_head(shared, each, mute)) for each in sorted(names)]
 
 
 def _with_head(shared: SharedState, group: str, mute: Mute | None) -> Mute | None:

@@ -26,6 +26,7 @@ from aggregator.issues.life.closings import (
     record_reopening,
     save_log,
 )
+from aggregator.issues.life.duplicates import mark_issue
 from aggregator.issues.life.releases import find_spans
 from aggregator.issues.life.returns import Progress, last_seen
 from aggregator.issues.life.turns import change_issue
@@ -96,6 +97,7 @@ def obey_order(case: Case, now: float) -> Steps[None]:
             raise
         yield from save_decision(kinds.SUPPRESS, *filed.names(case.group), value=Reason.GONE.name)
         return
+    own = own and (yield from mark_issue(case, own))
     issue = ((yield from find_original(case, own)) or own) if own and is_duplicate(own) else own
     order = _find_order(filed.shared, case.group, filed.repository)  # it may have changed meanwhile
     if own is None or issue is None or order is None:

@@ -2,6 +2,7 @@
 
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.patterns.pattern_plan import Plan
+from aggregator.issues.triage.duplicate_merges import restore_mutes
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.patterns.members import split_groups
 from aggregator.patterns.words import BadPattern
@@ -79,7 +80,7 @@ class PatternCommands:
             raise BadRequestError(f"{group} was not merged with {second or 'any other error'}")
         merges = [about.split(" ") for kind, about, _ in changes if kind == kinds.MERGE.name]
         joins = sum(find_head(state, a) == b or find_head(state, b) == a for a, b in merges)
-        changes += unmute_split_errors(state, changes)
+        changes += unmute_split_errors(state, changes) + restore_mutes(state, changes)
         if second and pattern and group == pattern.name:
             group = second  # the answer names the error that leaves
         deed, groups = (

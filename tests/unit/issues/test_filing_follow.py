@@ -359,15 +359,15 @@ def test_stranger_cannot_redirect_an_own_issue_that_a_maintainer_has_closed() ->
     assert desk.file().reason is Reason.REOPENED
 
 
-def test_duplicate_of_another_errors_issue_does_not_change_its_counts() -> None:
+def test_duplicate_of_another_errors_issue_adds_to_its_counts() -> None:
     desk = filed()
     desk.see(2, count=5)
     desk.tick()
     desk.github.close(1, "duplicate", duplicate_of=2)
     later(desk, 5000)
     desk.see(count=1000)
-    assert desk.file().reason is Reason.UP_TO_DATE
-    assert count_in(desk, 2) == 5
+    desk.settle()
+    assert count_in(desk, 2) == 1008
     assert comments(desk, 2) == []
 
 
@@ -379,8 +379,9 @@ def test_duplicate_reopens_the_fixed_issue_of_another_error() -> None:
     desk.github.close(2, "completed")
     later(desk)
     desk.see(count=1000)
-    assert desk.file().reason is Reason.REOPENED
-    assert count_in(desk, 2) == 5
+    desk.settle()
+    assert [(each.number, each.reason) for each in desk.last] == [(2, Reason.REOPENED)]
+    assert count_in(desk, 2) == 1008
 
 
 def test_duplicate_of_an_issue_in_a_foreign_repository_is_left_alone() -> None:

@@ -1,0 +1,250 @@
+"""Follows the people who close one of our issues as a duplicate, and who take that back.
+
+| a person | the filer |
+|---|---|
+| closes an issue as a duplicate of a person's issue or of an outage | records the original (see `closings`) |
+| closes it as a duplicate of the issue of another error | also merges the errors, and keeps the original open |
+| reopens the duplicate, or removes its mark | withdraws that merge |
+
+The filer records a `DuplicateMark` for each closing by a person, also for an ordinary one, because the comment
+"Duplicate of #12" may follow within an hour. A closing that was recorded without a mark keeps its meaning: either the
+filer closed that issue itself, or an earlier release has judged it.
+"""
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from aggregator.github import (
+    DuplicateOf,
+    Failure,
+    Issue,
+    ReadIssue,
+    ReadReopening,
+    SaveOrder,
+    Steps,
+    ask,
+    read_visible_issue,
+    save_decision,
+    try_ask,
+)
+from aggregator.issues.kinds.choice import find_kind
+from aggregator.issues.life.closings import (
+    ORDER_MARK,
+    Case,
+    address_of,
+    forget_closing,
+    is_app,
+    is_duplicate,
+    is_recorded,
+)
+from aggregator.issues.life.duplicate_comments import LATEST, find_stated_original
+from aggregator.issues.life.filed import Filed, FiledIssue
+from aggregator.issues.life.stale import STALE_LABEL
+from aggregator.issues.listing import event_of, list_event_authors
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.triage.duplicate_merges import merge_duplicate, separate_duplicate
+from aggregator.issues.triage.orders import groups_of_issue
+from aggregator.reason import Reason
+from aggregator.state import canonical, joined, kinds
+from aggregator.state.duplicates import DuplicateMark
+from aggregator.state.outages import is_outage
+
+_RENEWED = 50  # One run looks at this many outdated marks, and later runs look at the others.
+
+
+def renew_marks(
+    filed: Filed, issues: Mapping[FiledIssue, Issue], settings: FilingSettings
+) -> Steps[set[str]]:
+    """Follow the reopenings and the late comments that the list shows. This raises only failures that stop the run.
+
+    Returns the canonical groups whose merges have changed, because their tasks are outdated.
+    """
+    outdated = [each for each, issue in issues.items() if _is_outdated(filed.mark_of(each), issue)]
+    # A reopening goes first, because a person may swap two issues: reopen one, and close the other as its duplicate.
+    outdated.sort(key=lambda each: (not issues[each].open, -issues[each].updated_at))
+    changed = set[str]()
+    for known in outdated[:_RENEWED]:
+        issue, mark, before = issues[known], filed.mark_of(known), joined(filed.shared, known.group)
+        try:
+            if mark and issue.updated_at <= mark.updated_at:  # The list may lag behind the mark.
+                issue = yield from try_ask(ReadIssue(filed.repository, known.number))
+            if issue and (yield from _update_mark(filed, known, issue, settings)):
+                changed |= before | joined(filed.shared, known.group)
+        except Failure as failure:
+            if failure.stops and failure.reason is not Reason.GITHUB_AWAY:
+                raise
+    return changed
+
+
+def _is_outdated(mark: DuplicateMark | None, issue: Issue) -> bool:
+    """A new closing of an issue that was no duplicate can wait until the run has created its issues."""
+    if mark is None or _is_current(mark, issue):
+        return False
+    return bool(mark.original) or _is_same_closing(mark, issue)
+
+
+def _is_same_closing(mark: DuplicateMark, issue: Issue) -> bool:
+    return not issue.open and mark.closed_at == int(issue.closed_at)
+
+
+def _is_current(mark: DuplicateMark, issue: Issue) -> bool:
+    if not _is_same_closing(mark, issue) or mark.reason != issue.state_reason:
+        return False
+    if mark.original or is_duplicate(
+        issue
+    ):  # GitHub's *Undo* can come at any time, and adds no comment.
+        return (mark.updated_at, mark.comments) == (int(issue.updated_at), issue.comments)
+    return mark.comments == issue.comments or mark.updated_at > mark.closed_at + LATEST
+
+
+def mark_issue(case: Case, issue: Issue) -> Steps[Issue | None]:
+    """Update the mark of an issue that was just read, and return the issue as `Filed.interpret` does.
+
+    None means that errors were merged or separated, so the caller's knowledge about the group is outdated.
+    """
+    filed, known = case.filed, case.filed.find(case.group, case.number)
+    if known is None or not known.matches(issue, case.settings.login):
+        return issue
+    has_regrouped = yield from _update_mark(filed, known, issue, case.settings)
+    return None if has_regrouped else filed.interpret(known, issue)
+
+
+def _update_mark(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingSettings) -> Steps[bool]:
+    """Bring the mark of this issue up to date. Returns whether that has merged or separated two errors."""
+    old = filed.mark_of(known)
+    if old and _is_current(old, issue):
+        return False
+    new = yield from _read_mark(filed, known, issue, old, settings)
+    if old and new and _is_same_closing(old, issue) and old.original == new.original:
+        # Only a new closing merges the errors again after a `split`.
+        yield from _save(
+            filed, known, replace(new, group=old.group, has_merged=old.has_merged, mute=old.mute)
+        )
+        return False
+    was_separated = bool(old) and (yield from _withdraw(filed, known, issue))
+    if new and new.original:
+        return (yield from _record_original(filed, known, issue, new)) or was_separated
+    if new:
+        yield from _save(filed, known, new)
+    return was_separated
+
+
+def _save(filed: Filed, known: FiledIssue, mark: DuplicateMark | None) -> Steps[None]:
+    return save_decision(kinds.DUPLICATE, known.group, filed.repository, value=mark)
+
+
+# Reading a closing
+
+
+def _read_mark(
+    filed: Filed, known: FiledIssue, issue: Issue, old: DuplicateMark | None, settings: FilingSettings
+) -> Steps[DuplicateMark | None]:
+    """None means that the issue is open, was moved, was closed by the filer, or has a closing without a mark."""
+    if issue.open or issue.repository != filed.repository:
+        return None
+    if not (old and _is_same_closing(old, issue)) and _is_judged(filed, known, issue):
+        return None
+    if _is_completed_by_filer(filed, known, issue, settings):
+        return None
+    original = (
+        (yield from ask(DuplicateOf(issue.repository, issue.number))) if is_duplicate(issue) else 0
+    )
+    if original and (yield from _is_merged_by_filer(issue, original, settings)):
+        return None
+    return DuplicateMark(
+        number=known.number,
+        closed_at=int(issue.closed_at),
+        reason=issue.state_reason,
+        updated_at=int(issue.updated_at),
+        comments=issue.comments,
+        original=original or (yield from find_stated_original(issue)),
+    )
+
+
+def _is_judged(filed: Filed, known: FiledIssue, issue: Issue) -> bool:
+    closing = filed.closing(known.group)
+    if closing is None or closing.number != known.number:
+        return False
+    is_about_original = closing.issue != address_of(issue) and closing.at >= int(issue.closed_at)
+    return is_recorded(closing, issue, issue.closed_at) or (is_duplicate(issue) and is_about_original)
+
+
+def _is_completed_by_filer(
+    filed: Filed, known: FiledIssue, issue: Issue, settings: FilingSettings
+) -> bool:
+    """The fleet may use the account of a person, so the closer's login alone does not tell."""
+    if issue.state_reason != "completed" or issue.closed_by not in (settings.login, issue.author):
+        return False
+    ends_by_itself = find_kind(filed.shared, canonical(filed.shared, known.group)).has_phases
+    return (
+        is_app(issue.closed_by)
+        or ends_by_itself
+        or ORDER_MARK in issue.body
+        or STALE_LABEL in issue.labels
+    )
+
+
+def _is_merged_by_filer(issue: Issue, original: int, settings: FilingSettings) -> Steps[bool]:
+    """The filer's comment stays after a `split` and a reopening, so the closer must be an account of the fleet, too."""
+    authors = yield from list_event_authors(settings, issue, event_of(issue.number, original))
+    return bool(authors) and issue.closed_by.lower() in {
+        *authors,
+        settings.login.lower(),
+        issue.author.lower(),
+    }
+
+
+# Merging and separating
+
+
+def _record_original(filed: Filed, known: FiledIssue, issue: Issue, mark: DuplicateMark) -> Steps[bool]:
+    """Returns whether it has merged two errors."""
+    shared, repository = filed.shared, filed.repository
+    other = yield from _find_mergeable(filed, known, mark.original)
+    if other is None or other.group in joined(shared, known.group):
+        if filed.is_main(
+            known.group, known.number
+        ):  # The comment may have come after the closing was recorded.
+            yield from forget_closing(filed, known.group)
+        yield from _save(filed, known, replace(mark, group=other.group if other else ""))
+        return False
+    mute = shared.read(kinds.MUTE, canonical(shared, known.group))
+    mark = replace(mark, group=other.group, has_merged=True, mute=mute and dict(mute))
+    changes = merge_duplicate(filed, known.group, other.group)
+    changes.append(kinds.DUPLICATE.change(known.group, repository, value=mark))
+    subject, groups = f"{address_of(issue)} by {issue.closed_by}", (known.group, other.group)
+    yield from ask(SaveOrder("merge", subject, tuple(changes), issue.closed_by, groups))
+    return True
+
+
+def _find_mergeable(filed: Filed, known: FiledIssue, number: int) -> Steps[FiledIssue | None]:
+    """The issue with this number, if it is the present issue of an error of the fleet. Outages are never merged."""
+    groups = groups_of_issue(filed.shared, filed.repository, number).values()
+    other = next(filter(None, (filed.find(group, number) for group in groups)), None)
+    if other is None or is_outage(other.group) or is_outage(known.group):
+        return None
+    original = yield from read_visible_issue(filed.repository, number)
+    if original is None:
+        return None
+    if original.open:  # It may have been a duplicate of `known` until a moment ago.
+        yield from _withdraw(filed, other, original)
+    return other
+
+
+def _withdraw(filed: Filed, known: FiledIssue, issue: Issue) -> Steps[bool]:
+    """The issue is no longer the duplicate that its mark describes. Returns whether that has separated two errors."""
+    mark = filed.mark_of(known)
+    if mark is None or not mark.original:
+        return False
+    if not separate_duplicate(filed.shared, known.group, mark):
+        yield from _save(filed, known, None)
+        return False
+    reopening = (
+        (yield from try_ask(ReadReopening(issue.repository, issue.number))) if issue.open else None
+    )
+    by = reopening[1] if reopening else ""
+    changes = separate_duplicate(filed.shared, known.group, mark)
+    changes.append(kinds.DUPLICATE.change(known.group, filed.repository, value=None))
+    yield from ask(SaveOrder("split", address_of(issue), tuple(changes), by, (known.group, mark.group)))
+    return True

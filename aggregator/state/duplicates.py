@@ -1,0 +1,26 @@
+"""What the fleet remembers about whether a person has closed an issue as a duplicate.
+
+A duplicate of another issue of the fleet is also a merge, which every release understands. This decision adds which of
+the two issues stays open, because an ordinary merge keeps the lower number.
+"""
+
+from typing import Any
+
+import msgspec
+
+
+class DuplicateMark(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The filer writes it for each closing by a person, under the group for which the issue was created."""
+
+    number: int
+    # GitHub showed these four values when the filer looked. While they stay the same, it does not look again.
+    closed_at: int  # Unix seconds
+    reason: str
+    updated_at: int  # Unix seconds
+    comments: int
+    original: int = 0  # The issue is a duplicate of this number. It is 0 for any other closing.
+    group: str = ""  # This is the original's error, if the two errors became or already were one bug.
+    has_merged: bool = False  # This closing has merged the two errors, so a reopening separates them.
+    mute: dict[str, Any] | None = (
+        None  # The duplicate had this mute before the merge, and regains it afterwards.
+    )

@@ -16,7 +16,15 @@ from collections.abc import Awaitable, Callable
 
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due.verdict import Verdict
-from aggregator.issues.triage.orders import describe_end, merge_groups, mute_groups, mute_until
+from aggregator.issues.triage.lookups import find_duplicate_mark
+from aggregator.issues.triage.orders import (
+    describe_end,
+    groups_of_issue,
+    merge_groups,
+    mute_groups,
+    mute_until,
+    read_issue_name,
+)
 from aggregator.reason import Reason
 from aggregator.state import generation_of, joined, kinds, machine_name, machine_names
 from aggregator.state.declaration import Change
@@ -26,7 +34,7 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from aggregator.upgrade.names import serve_old_names
 from node import features
-from node.api.errors.index import ErrorIndex
+from node.api.errors.index import ErrorIndex, UnknownNameError
 from node.api.fleet.bans import find_affected, find_subject
 from node.api.fleet.faults import OwnMachine
 from node.api.fleet.settings import change_setting
@@ -109,10 +117,27 @@ class Commands:
         groups = list[str]()
         for name in (request.subject, *other, *request.further):
             yield
+            self._check_issue(name, request.action)
             group = self._errors.find(name)
             # a merge is about the groups as they were before any other
             groups.append(group if request.action == "merge" else self._errors.canonical(group))
         return list(dict.fromkeys(groups))
+
+    def _check_issue(self, name: str, action: str) -> None:
+        """Explain the two commands that fail if `name` is a person's issue or a merged duplicate."""
+        repository, number = read_issue_name(name) or ("", 0)
+        groups = groups_of_issue(self._state, repository, number)
+        if action == "merge" and number and not groups:
+            raise UnknownNameError(
+                f"the fleet did not create the issue {repository}#{number}: if it is the same bug, "
+                f"close the fleet's issue on GitHub as a duplicate of #{number}"
+            )
+        for place, group in groups.items() if action == "mute" and len(groups) == 1 else ():
+            if (mark := find_duplicate_mark(self._state, group, place, number)) and mark.group:
+                raise BadRequestError(
+                    f"#{number} is a duplicate of #{mark.original}, which counts both errors: "
+                    f"to mute both, run `aggregator mute {place}#{mark.original}`"
+                )
 
     def _changes(self, group: str, verdicts: list[Verdict], request: DecisionRequest) -> list[Change]:
         match request.action:

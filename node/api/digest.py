@@ -241,6 +241,8 @@ class _Review:
             usual=candidate.usual,
             issue=issue.number if issue else 0,
             url=issue.url if issue else page_address(group, self._site),
+            original=issue.original if issue else 0,
+            original_url=issue.original_url if issue else "",
         )
 
 

@@ -29,6 +29,7 @@ from aggregator.issues.life.closings import is_app
 from aggregator.issues.listing import has_comment
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.mute_note import describe_mute
+from aggregator.issues.triage.lookups import find_duplicate_mark
 from aggregator.issues.triage.orders import (
     FOREVER,
     describe_end,
@@ -42,6 +43,7 @@ from aggregator.issues.triage.orders import (
 from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, kinds
 from aggregator.state.declaration import Change
+from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.kinds import Mute
 from aggregator.state.outages import is_outage
 from aggregator.times import BadTimeError, split_time
@@ -101,7 +103,20 @@ class Order(NamedTuple):
         return ask(SaveOrder(action, subject, tuple(changes), self.author, tuple(self.groups), detail))
 
 
+def _find_mark(order: Order) -> DuplicateMark | None:
+    issue = order.issue
+    marks = (
+        find_duplicate_mark(order.shared, each, issue.repository, issue.number) for each in order.groups
+    )
+    return None if issue.open else next(filter(None, marks), None)
+
+
 def mute(order: Order) -> Steps[str]:
+    if (mark := _find_mark(order)) and mark.group:
+        return (
+            f"Nothing was muted, because this issue is a duplicate of #{mark.original}, which counts both errors. "
+            "To mute both, comment `/mute` there."
+        )
     try:
         value = read_mute(order.argument, order.now)
     except BadTimeError as error:
@@ -127,7 +142,8 @@ def unmute(order: Order) -> Steps[str]:
     shared, issue = order.shared, order.issue
     groups = [canonical(shared, group) for group in order.groups]
     reasons = {shared.read(kinds.SUPPRESS, group, issue.repository) for group in groups}
-    is_declined = Reason.NOT_PLANNED.name in reasons or issue.state_reason == "not_planned"
+    is_dropped = issue.state_reason == "not_planned" and not _find_mark(order)
+    is_declined = Reason.NOT_PLANNED.name in reasons or is_dropped
     if is_declined:
         yield from try_ask(EditIssue(issue.repository, issue.number, open=True))
     yield from order.save("unmute", mute_groups(shared, groups, None))
@@ -143,6 +159,11 @@ def merge(order: Order) -> Steps[str]:
     groups = list[str]()
     for number in (order.issue.number, *numbers):
         found = find_groups(order.shared, repository, number)
+        if not found:
+            return (
+                f"Nothing was merged, because the fleet did not create #{number}. If it is the same bug, close this "
+                f"issue as a duplicate of #{number}. The fleet then leaves it closed while #{number} is open."
+            )
         if len(found) != 1 or is_outage(found[0]):
             return f"Nothing was merged, because #{number} is not the issue of one error."
         groups += found

@@ -10,6 +10,7 @@ from aggregator.issues.knowledge import filed_number
 from aggregator.state import FactKey, SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.declaration import Declared
+from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.provenance import Provenance
 from aggregator.state.triage import DETAIL_BYTES, Assigned, Deed, IssueLog, Labelled, Resolution
 from aggregator.text import truncate
@@ -55,6 +56,16 @@ def find_recorded_provenance(shared: SharedState, group: str, repository: str) -
         if is_relevant and (found := shared.read(kinds.PROVENANCE, each, repository)):
             return found
     return Provenance()
+
+
+def find_duplicate_mark(
+    shared: SharedState, group: str, repository: str, number: int
+) -> DuplicateMark | None:
+    """The mark of this issue, while it is closed as a duplicate and no `split` has ended its merge."""
+    groups = joined(shared, group)
+    marks = filter(None, (shared.read(kinds.DUPLICATE, each, repository) for each in groups))
+    mark = next((each for each in marks if each.number == number and each.original), None)
+    return mark if mark and (not mark.group or mark.group in groups) else None
 
 
 def describe_closing(closing: Closing) -> Deed:

@@ -22,6 +22,7 @@ from aggregator.issues.knowledge import (
     services_of,
     signatures_of,
 )
+from aggregator.issues.triage.lookups import find_duplicate_mark
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.occurrences.occurrence import read_name
 from aggregator.occurrences.terms import find_ids
@@ -174,8 +175,17 @@ class OwnErrors:
             number = find_issue(group, repository, self.known.shared)
             listed = [(each.repository.lower(), each.number) for each in found]
             if number and (repository.lower(), number) not in listed:
-                found.append(IssueRef(repository, number, self.issue_url(repository, number)))
+                found.append(self._describe_issue(group, repository, number))
         return found
+
+    def _describe_issue(self, group: str, repository: str, number: int) -> IssueRef:
+        shared, url = self.known.shared, self.issue_url(repository, number)
+        owner = covering_outage(group, repository, shared) or group
+        if mark := find_duplicate_mark(shared, owner, repository, number):
+            return IssueRef(
+                repository, number, url, mark.original, self.issue_url(repository, mark.original)
+            )
+        return IssueRef(repository, number, url)
 
     def issue_url(self, repository: str, number: int) -> str:
         return issue_address(self._context.settings.config, repository, number)

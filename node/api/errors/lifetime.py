@@ -36,5 +36,5 @@ def describe_lifetime(
         months=months,
         services=sorted({row.service for row in rows if row.service}),
         issues=issues,
-        closed=any(is_closed(shared, group, each.repository) for each in issues[:1]),
+        closed=any(each.original or is_closed(shared, group, each.repository) for each in issues[:1]),
     )

@@ -268,7 +268,7 @@ class RowBuilder:
                 outage=outage,
                 counted=(standing.counted or 0) if is_job else 0,
                 merged_count=merged.count if merged else 0,
-                closed=standing.is_closed,
+                closed=standing.is_closed or any(each.original for each in issues[:1]),
                 resolved=standing.overall.is_resolved,
                 regression=standing.overall.is_regression,
                 assignees=standing.assignees,

@@ -17,6 +17,8 @@ class DigestError(msgspec.Struct, frozen=True, kw_only=True):
     usual: int | None = None  # The earlier rate would have caused this count.
     issue: int = 0
     url: str = ""  # This links to the error's issue, or else to its page.
+    original: int = 0  # A person has closed its issue as a duplicate of this number.
+    original_url: str = ""
 
 
 class Reminder(msgspec.Struct, frozen=True):

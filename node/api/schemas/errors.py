@@ -74,6 +74,8 @@ class IssueRef(msgspec.Struct, frozen=True):
     repository: str
     number: int
     url: str
+    original: int = 0  # A person has closed this issue as a duplicate of that number.
+    original_url: str = ""
 
 
 class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.life.filed import is_closed
+from aggregator.issues.triage.orders import groups_of_issue
 from aggregator.issues.triage.resolve import make_order
 from aggregator.reason import Reason
 from aggregator.state import is_stopped, kinds, machine_name
@@ -74,6 +75,14 @@ def _plan(services: Services, groups: list[str], deed: Deed) -> Slowly[ResolvePl
             if each.repository.lower() in order.issues
             and is_closed(services.known.shared, group, each.repository) == is_undo
         )
+        for each in index.issues_of(group, changing):
+            if each.original and not groups_of_issue(
+                services.known.shared, each.repository, each.original
+            ):
+                plan.notes.append(
+                    f"#{each.number} is a duplicate of #{each.original}. The fleet never closes or reopens "
+                    "a person's issue, so do that on GitHub."
+                )
         if not is_undo:
             plan.notes.extend(_describe_return(services, group))
     return plan

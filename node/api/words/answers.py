@@ -10,13 +10,17 @@ from aggregator.limits import HISTORY_DAYS
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
 from aggregator.times import seconds_since
-from node.api.schemas.errors import DecisionRow, ErrorRow, Event, Listed, Shares
+from node.api.schemas.errors import DecisionRow, ErrorRow, Event, IssueRef, Listed, Shares
 from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
 from node.api.schemas.status import Status
 
 NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
+_OF_OPEN_ISSUE = {
+    each.name
+    for each in (Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED)
+}
 SHORT_REASONS = {
     Reason.DUE.name: "due",
     Reason.EXCLUDED.name: "no issue",
@@ -266,6 +270,12 @@ def bound_sign(row: ErrorRow) -> str:
     return "" if row.exact else "≤"
 
 
+_OF_OPEN_ISSUE = {
+    each.name
+    for each in (Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED)
+}
+
+
 def state_text(row: ErrorRow) -> str:
     """The state of an error in a few characters. `aggregator show` has the whole reason."""
     if row.state == "filed" and row.issues:
@@ -302,7 +312,20 @@ def why_state(row: ErrorRow) -> str:
         )
         refile = f"aggregator refile {row.signature[:NAME]}"
         return f"held, because it began with {faults}; for an issue of its own: {refile}"
+    if row.issue and row.issue.original and row.state == "filed":
+        return _explain_duplicate(row, row.issue.original)
     return "reaches its threshold if it occurs again" if _is_quiet(row) else why(row.reason)
+
+
+def _explain_duplicate(row: ErrorRow, original: int) -> str:
+    """The usual reasons of an open issue would be wrong, because nobody updates a duplicate."""
+    duplicate = f"a duplicate of #{original}"
+    return duplicate if row.reason in _OF_OPEN_ISSUE else f"{duplicate}; {why(row.reason)}"
+
+
+def list_originals(issues: Iterable[IssueRef]) -> list[str]:
+    """The addresses of the issues of which these issues are duplicates."""
+    return [each.original_url for each in issues if each.original]
 
 
 def reason_text(row: ErrorRow) -> str:

@@ -76,10 +76,15 @@ def _describe_error(error: DigestError) -> Line:
     facts.append(how_often(error.count, error.at_least))
     if error.section == "worse":
         facts.append(f"usually {error.usual:,}")
-    facts.append(f"#{error.issue}" if error.issue else error.name[:NAME])
+    issue = (
+        f"#{error.issue} closed as duplicate of #{error.original}"
+        if error.original
+        else f"#{error.issue}"
+    )
+    facts.append(issue if error.issue else error.name[:NAME])
     label = LABELS[error.section]
     title = error.title.removeprefix(f"{label}: ")
-    return Line(f"{label}: {title}", f" ({', '.join(facts)})", error.url)
+    return Line(f"{label}: {title}", f" ({', '.join(facts)})", error.original_url or error.url)
 
 
 def _write_reminders(digest: Digest) -> list[Line]:

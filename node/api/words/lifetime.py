@@ -7,6 +7,7 @@ from aggregator.counts.months import KEPT_MONTHS
 from aggregator.counts.release_names import shorten_release
 from aggregator.text import long_date
 from node.api.schemas.errors import Lifetime, MonthCount
+from node.api.words.answers import list_originals
 
 QUIET = (
     f"This error has not occurred for more than {KEPT_DAYS} days. "
@@ -38,5 +39,6 @@ def list_quiet_facts(lifetime: Lifetime) -> list[tuple[str, str]]:
         ("First release", shorten_release(lifetime.first_release)),
         ("Services", ", ".join(lifetime.services)),
         ("Issue", f"{issues} (closed)" if lifetime.closed else issues),
+        ("Duplicate of", ", ".join(list_originals(lifetime.issues))),
     ]
     return [(name, text) for name, text in facts if text]

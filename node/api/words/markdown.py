@@ -14,7 +14,7 @@ from aggregator.redact import redact_strictly
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.schemas.errors import CallerRow, Detail, LinkRow
 from node.api.words import callers as caller_words
-from node.api.words.answers import change_text, literal, reason_text, share_texts
+from node.api.words.answers import change_text, list_originals, literal, reason_text, share_texts
 from node.api.words.code import code_facts
 from node.api.words.heading import fold_renamed
 from node.api.words.heading import heading_row as heading_row
@@ -83,6 +83,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True, all_frames: bo
         ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),
         ("Assignee", ", ".join(map(exact_span, row.assignees))),
         ("Issue", ", ".join(issue.url for issue in row.issues)),
+        ("Duplicate of", ", ".join(list_originals(row.issues))),
         *code_facts(detail.code, exact_span),
     ]
     parts = [

@@ -23,6 +23,7 @@ from node.api.words.answers import (
     ago,
     change_text,
     count_text,
+    list_originals,
     literal,
     mute_text,
     reason_text,
@@ -219,6 +220,7 @@ def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
             *([("Outage", row.outage)] if row.outage else []),
             *wrap_fields([("State", reason_text(row))]),
             *([("Issue", [issue.url for issue in row.issues])] if row.threshold else []),
+            *([("Duplicate of", originals)] if (originals := list_originals(row.issues)) else []),
             *([("Assignee", row.assignees)] if row.assignees else []),
         ]
     )

@@ -24,7 +24,7 @@ from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.schemas.occurrences import OccurrenceRow
 from node.api.schemas.releases import ReleaseFilter
-from node.api.words.answers import change_text, state_text
+from node.api.words.answers import change_text, list_originals, state_text
 from node.api.words.markdown import error_markdown
 from node.api.words.occurrences import kept_text, message_text, reach_text
 from node.api.words.search import explain_no_match
@@ -265,6 +265,7 @@ class Tools:
                 "first_release": row.first_release,
                 "last_seen": row.last_seen,
                 "state": state_text(row),
+                **({"duplicate_of": originals} if (originals := list_originals(row.issues)) else {}),
             }
             for row in found.rows
         ]

@@ -270,12 +270,6 @@ def bound_sign(row: ErrorRow) -> str:
     return "" if row.exact else "≤"
 
 
-_OF_OPEN_ISSUE = {
-    each.name
-    for each in (Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED)
-}
-
-
 def state_text(row: ErrorRow) -> str:
     """The state of an error in a few characters. `aggregator show` has the whole reason."""
     if row.state == "filed" and row.issues:

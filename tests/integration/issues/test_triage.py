@@ -98,8 +98,29 @@ async def test_other_people_apps_and_quotes_have_no_effect(filer):
 async def test_wrong_command_is_explained(filer):
     for text in ("/mute soon", "/mute 9999d", "/merge", "/merge #1", "/merge #77", "/merge a/b#2"):
         await filer.say(text)
-    assert ["Nothing was" in each for each in await filer.answers()] == [True] * 6
+    answers = await filer.answers()
+    assert ["Nothing was" in each for each in answers] == [True] * 6
+    assert "the fleet did not create #77" in answers[4]
+    assert "close this issue as a duplicate of #77" in answers[4]
     assert filer.mute is None
+
+
+@pytest.mark.long
+async def test_duplicate_that_a_comment_marks_cannot_mute_its_original_and_can_be_undone(filer):
+    await filer.file(2)
+    await filer.say("Duplicate of #2")
+    await filer.world.person("close", number=1, login="alice", state_reason="not_planned")
+    await filer.file(2)
+    await filer.say("/mute")
+    await filer.say("/unmute")
+    assert "Nothing was muted, because this issue is a duplicate of #2" in (await filer.answers())[0]
+    assert [each["state"] for each in await filer.world.issues()] == ["closed", "open"]
+    assert joined(filer.state.shared, name(1)) == {name(1), name(2)}
+    await filer.file(2)
+    await filer.world.control("POST", "/clock", advance=10)
+    await filer.world.person("unmark_duplicate", number=1, login="alice")
+    await filer.file(2)
+    assert joined(filer.state.shared, name(1)) == {name(1)}
 
 
 @pytest.mark.long

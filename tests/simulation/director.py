@@ -15,6 +15,7 @@ from aggregator.counts.writer import PageWriter
 from aggregator.github import Issue
 from aggregator.state import Fact, FactKey, IssueState
 from tests.noisy import declined, signature_of
+from tests.simulation import duplicates
 from tests.simulation.checks import horizon_of
 from tests.simulation.client import SimClient
 from tests.simulation.disk import Disk
@@ -42,6 +43,8 @@ class Stage:
     clients: dict[str, SimClient] = field(default_factory=dict[str, SimClient])
     backups: dict[str, list[Disk]] = field(default_factory=dict[str, list[Disk]])
     calm: bool = False  # no further faults
+    follows_duplicates: bool = False  # People change issues only by marking and reopening duplicates.
+    originals: dict[int, int] = field(default_factory=dict[int, int])  # by the number of a duplicate
 
     def __post_init__(self) -> None:
         self.workforce = Workforce(self)
@@ -333,6 +336,13 @@ class Director:
                 github.edit(number, "somebody has written here")
             case _:
                 pass
+
+    def duplicate(self, step: Step) -> None:
+        error, other = map(int, step.what.split())
+        duplicates.mark_duplicate(self.stage, error, other, in_words=bool(step.amount))
+
+    def reopen_duplicate(self, step: Step) -> None:
+        duplicates.reopen_duplicate(self.stage, int(step.what))
 
     def token(self, step: Step) -> None:
         node = self._node(step)

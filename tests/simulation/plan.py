@@ -274,6 +274,21 @@ def callers(seed: int) -> Plan:
     return Plan(seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)))
 
 
+def duplicates(seed: int) -> Plan:
+    """A maintainer closes issues as duplicates of each other and reopens some, among crashes and partitions."""
+    draw = random.Random(f"duplicates {seed}")
+    faults = [crash, crash, sleep, full, restart, weather, cut, cut, github, github, clock]
+    plan = drawn(seed, draw, draw.randint(2, 4), faults, draw.randint(2, 12))
+    steps = list(plan.steps)
+    steps += [Step(400.0, "report", "alice/0", str(error), 0, 3) for error in range(1, ERRORS + 1)]
+    for _ in range(draw.randint(3, 8)):
+        at, (error, other) = draw.uniform(1000, TROUBLE - 100), draw.sample(range(1, ERRORS + 1), 2)
+        steps.append(Step(at, "duplicate", "", f"{error} {other}", 0.0, draw.randint(0, 1)))
+        if draw.random() < 0.5:
+            steps.append(Step(draw.uniform(at + 2, TROUBLE), "reopen_duplicate", "", str(error)))
+    return Plan(seed, plan.nodes, 20, tuple(sorted(steps, key=lambda step: step.at)))
+
+
 Fault = Callable[[random.Random, tuple[str, ...], float], Step]
 
 
@@ -304,6 +319,7 @@ SCENARIOS = {
     "light": light,
     "noisy": noisy,
     "callers": callers,
+    "duplicates": duplicates,
 }
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.github import read_issue_marker
 from node.config.values import Duration
-from tests.simulation import callers, checks
+from tests.simulation import callers, checks, duplicates
 from tests.simulation.director import Director, Stage
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import Wires
@@ -47,6 +47,7 @@ def make(plan: Plan) -> Stage:
     world, truth = World(plan.seed), Truth()
     github, wires = VirtualGitHub(world, Faults()), Wires(world)
     stage = Stage(world, truth, github, wires, plan.caps)
+    stage.follows_duplicates = any(step.kind == "duplicate" for step in plan.steps)
     for place, name in enumerate(plan.nodes):
         node = SimNode(world, github, name, truth, wires if len(plan.nodes) > 1 else None)
         # links form a ring, so some nodes are no neighbours
@@ -162,6 +163,7 @@ def in_the_end(stage: Stage) -> None:
         checks.all_are_filed(node, stage.github, due)
         checks.noise_is_one_error(node, stage.github)
     callers.callers_are_joined(stage, THRESHOLD)
+    duplicates.duplicates_are_merged(stage)
     if stage.workforce.workers:
         stage.workforce.all_is_delivered()
         stage.workforce.issues_have_stack_traces()

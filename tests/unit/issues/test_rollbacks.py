@@ -2,80 +2,14 @@
 
 import pytest
 
-from aggregator.github import EditIssue
 from aggregator.issues.life.baseline import find_release_before
-from aggregator.releases.local_runs import update_reports
-from aggregator.releases.witnesses import with_report
 from aggregator.state import kinds
-from aggregator.state.runs import KEPT_RELEASES, Program, ServiceRuns
-from tests.unit.desk import WINDOW, Desk, github
+from aggregator.state.runs import KEPT_RELEASES
+from tests.unit.desk import WINDOW
 from tests.unit.factories import name
+from tests.unit.issues.deploys import DAY, HOUR, MINUTE, Shop
 
-MINUTE, HOUR, DAY = 60, 3_600, 86_400
 NOTE = "**This error has occurred only in release 2.5, which no longer runs.**"
-
-
-class Shop:
-    """One machine in each environment, whose programs reach the fleet by the real rules."""
-
-    def __init__(self):
-        self.desk, self.programs, self.reports, self.edits = Desk(github()), {}, [], 0
-        self.start("2.4")
-        self.wait(HOUR)
-
-    @property
-    def now(self):
-        return int(self.desk.world.now)
-
-    @property
-    def body(self):
-        return self.desk.github.stored("acme/app", 1).issue.body
-
-    def start(self, release, environment="production"):
-        self.programs[release, environment] = Program(
-            "shop", environment, release, self.now, self.now, True
-        )
-        self.desk.known.ledger.unsaved_releases.note("shop", release, self.now, self.now)
-        self.wait(5)
-
-    def stop(self, release, environment="production"):
-        self.programs[release, environment] = self.programs[release, environment]._replace(
-            is_running=False
-        )
-        self.wait(5)
-
-    def fail(self, release, **changes):
-        self.desk.see(**{"release": release, "service": "shop", **changes})
-
-    def run_briefly(self, release, environment="production", fails=False):
-        self.start(release, environment)
-        if fails:
-            self.fail(release)
-        self.wait(MINUTE)
-        self.stop(release, environment)
-
-    def wait(self, seconds):
-        end = self.now + seconds
-        while self.now < end:
-            window = self.now // WINDOW
-            self.desk.world.now += min(end - self.now, 5 * MINUTE)
-            self._report()
-            if self.now // WINDOW > window:
-                self.desk.tick(self._count_edit)
-
-    def _count_edit(self, event):
-        self.edits += event.after and isinstance(event.call, EditIssue)
-
-    def _report(self):
-        for key, each in self.programs.items():
-            self.programs[key] = each._replace(last_seen=self.now) if each.is_running else each
-        self.reports = update_reports(self.reports, list(self.programs.values()))
-        for report in self.reports:
-            place = report.environment
-            runs = self.desk.known.shared.read(kinds.RUNS, place) or ServiceRuns("shop", place)
-            if report.last_seen > self.now - HOUR:
-                changed = with_report(runs, report, "machine", self.now)
-                self.desk.rule(*kinds.RUNS.change(place, value=changed))
 
 
 @pytest.fixture

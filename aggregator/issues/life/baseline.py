@@ -17,7 +17,13 @@ from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import ServiceFilter
 from aggregator.issues.knowledge import Knowledge, services_of
 from aggregator.issues.life.deployments import Deployment, Deployments
-from aggregator.issues.life.release_order import Release, ReleaseOrder, find_introduction, order_releases
+from aggregator.issues.life.release_order import (
+    Release,
+    ReleaseOrder,
+    find_introduction,
+    list_failed_releases,
+    order_releases,
+)
 from aggregator.issues.life.versions import is_below, is_prerelease, normalize_version, read_version
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import ServiceRuns
@@ -62,10 +68,24 @@ def find_release_before(group: str, release: str, known: Knowledge, services: Se
         order = order_releases(known.ledger, service).get(service)
         introducing = find_introduction(group, service, order, known) if order else None
         if order and introducing and introducing == order.find(release):
-            runs = runs_of(known.shared).get(service, ())
-            deployments = Deployments(runs, environment="", now=introducing.first)
-            return choose_baseline(introducing, order, deployments=deployments).name
+            return _name_baseline(introducing, order, known)
     return ""
+
+
+def find_baseline(group: str, release: str, known: Knowledge, services: ServiceFilter) -> str:
+    """The baseline of `release` in a service where it has had a canonical group. It is empty if there is none."""
+    for service in sorted(services_of(group, known, services)):
+        order = order_releases(known.ledger, service).get(service)
+        failed = order.find(release) if order else None
+        if order and failed and release in list_failed_releases(group, service, known):
+            return _name_baseline(failed, order, known)
+    return ""
+
+
+def _name_baseline(release: Release, order: ReleaseOrder, known: Knowledge) -> str:
+    runs = runs_of(known.shared).get(release.service, ())
+    deployments = Deployments(runs, environment="", now=release.first)
+    return choose_baseline(release, order, deployments=deployments).name
 
 
 def _place_replaced(

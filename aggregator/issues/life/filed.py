@@ -21,6 +21,7 @@ from aggregator.issues.knowledge import (
     services_of,
     signatures_of,
 )
+from aggregator.issues.life.baseline import find_baseline
 from aggregator.issues.life.releases import Span, find_spans
 from aggregator.issues.life.running import FirstStarts, list_first_starts
 from aggregator.issues.rules.counting import counted_in
@@ -104,6 +105,9 @@ class Filed:
 
     def services(self, group: str) -> frozenset[str]:
         return services_of(group, self.known, self._services)
+
+    def baseline(self, group: str, release: str) -> str:
+        return find_baseline(group, release, self.known, self._services)
 
     def first_starts(self, group: str) -> list[FirstStarts]:
         return list_first_starts(self.services(group), self.known)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from aggregator.counts.release_names import counted_release
+from aggregator.counts.release_names import counted_release, read_release
 from aggregator.counts.tally import Total
 from aggregator.github import ReadSample, Steps, ask
 from aggregator.issues.code.lookup import find_provenance
@@ -39,7 +39,9 @@ def explain_return(work: WorkView, plan: IssuePlan, closing: Closing) -> Steps[I
     sample = yield from _read_sample(task.bundle.total, spans, new, closing)
     if sample is None:
         return plan
-    releases = _find_last_before(spans, closing, new), counted_release(sample.release)
+    releases = _choose_comparison(
+        work, counted_release(sample.release), new - set(closing.counted or ())
+    )
     settings = replace(work.settings, code_owners=False)  # The issue keeps its assignees.
     found = yield from find_provenance(task.repository, sample, settings, releases)
     if found == Provenance():
@@ -86,10 +88,15 @@ def _list_requests(total: Total, spans: Sequence[Span]) -> list[ReadSample]:
     return [ReadSample(each) for each in [newest, *named[:_SAMPLES]]]
 
 
-def _find_last_before(spans: Sequence[Span], closing: Closing, new: set[str]) -> str:
-    """The last release that failed before the closing. It is empty if the counts no longer tell."""
-    earlier = sorted(
-        (span for span in spans if span.counts.first <= closing.at), key=lambda span: span.counts.first
-    )
-    names = [name for span in earlier for name in span.releases if name and name not in new]
-    return list(dict.fromkeys(names))[-1] if names else ""
+def _choose_comparison(work: WorkView, release: str, returned: set[str]) -> tuple[str, str]:
+    """The baseline, and the release that brought the error back. `returned` has the releases that failed anew.
+
+    If 1.2 and 1.3 both fail before the issue reopens, the sample may be from 1.3, but the cause is a change in 1.2.
+    """
+    remaining = {read_release(name).key: name for name in returned}
+    while True:
+        baseline = work.listed.filed.baseline(work.task.group, release)
+        earlier = remaining.pop(read_release(baseline).key, "")
+        if not earlier:
+            return baseline, release
+        release = earlier

@@ -11,15 +11,17 @@ only a start or a failure removes it.
 from collections.abc import Iterable, Mapping
 
 from aggregator.counts.release_names import read_release
-from aggregator.github import EditIssue, Failure, Issue, ReadIssue, Steps, ask, try_ask
+from aggregator.github import Issue, Steps
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import Knowledge, services_of, signatures_of
 from aggregator.issues.life.deployments import Deployment, Deployments
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.life.filed import Filed, FiledIssue
+from aggregator.issues.life.notes import EDITS as EDITS
+from aggregator.issues.life.notes import edit_notes
 from aggregator.issues.life.release_order import list_failed_releases
-from aggregator.issues.life.review import draw, may_edit
+from aggregator.issues.life.review import may_edit
 from aggregator.issues.life.running import STOPPED_AFTER
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.rollback_note import has_rollback_note, shows_rollback, with_rollback_note
@@ -30,7 +32,6 @@ from aggregator.state.runs import LOOK_SECONDS, StartedRelease
 # A release must be absent for this many seconds, which exceeds the pause of an hourly job.
 SILENCE = 75 * 60
 JOB_RUNS = 3  # A release with this many brief runs in a row may be a job with longer pauses.
-EDITS = 20  # One run changes at most this many issues.
 
 
 class _Rollbacks:
@@ -135,12 +136,4 @@ def note_rollbacks(
         body = with_rollback_note(issue.body, releases, settings.url_of(filed.repository))
         return body if body != issue.body else None
 
-    outdated = [each for each, issue in issues.items() if rewrite(each, issue)]
-    for each in draw(outdated, EDITS, now):
-        try:
-            issue = yield from try_ask(ReadIssue(filed.repository, each.number))  # The list may lag.
-            if issue and (body := rewrite(each, issue)):
-                yield from ask(EditIssue(issue.repository, issue.number, body=body))
-        except Failure as failure:
-            if failure.stops:
-                return
+    yield from edit_notes(filed.repository, issues, rewrite, now)

@@ -7,5 +7,6 @@
 - The filer edits, closes and reopens: `update` asks for a plan, `recurrence` makes it, and `turns` carries it out.
   `regression` adds the last changes to its comment, and `quiet` closes the issue of an error that has stopped.
 - `release_order`, `deployments` and `baseline` tell which release replaced which. `rollbacks` notes in an issue that
-  the releases of its error no longer run.
+  the releases of its error no longer run, and `newer_releases`, with `failures`, that a newer release does not have
+  the error. `notes` makes the edits for both.
 """

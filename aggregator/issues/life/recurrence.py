@@ -29,6 +29,7 @@ from aggregator.issues.life.releases import Span, count_since
 from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.text import render
 from aggregator.issues.text.callers_text import update_callers
+from aggregator.issues.text.newer_note import keep_newer_note
 from aggregator.issues.text.render import (
     needs_update,
     read_status,
@@ -61,7 +62,7 @@ def _update_body(work: WorkView, issue: Issue, status: render.IssueStatus) -> st
     """The issue's body with this status, and with its present lists."""
     bundle, old = work.task.bundle, read_status(issue.body)
     line = status_line(bundle, status, work.settings.url_of(work.task.repository))
-    body = replace_status(update_held(issue.body, bundle), line)
+    body = keep_newer_note(issue.body, replace_status(update_held(issue.body, bundle), line))
     if not work.settings.stack_trace:
         return body
     listed = update_callers(body, bundle, had_list=bool(old and old.callers))

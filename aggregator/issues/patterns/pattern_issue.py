@@ -44,6 +44,7 @@ from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.late_trace import find_unedited_gap
 from aggregator.issues.text.mute_note import with_mute
+from aggregator.issues.text.newer_note import keep_newer_note
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, canonical, joined, kinds
@@ -182,5 +183,5 @@ def _write_body(issue: Issue, bundle: Bundle, sample: ErrorRecord | None, now: f
     if gap := find_unedited_gap(issue, bundle.total.title):
         body = body[: gap.start()] + render.describe_gap(bundle.total.title) + body[gap.end() :]
     status = render.status_of(bundle, now, render.read_status(body))
-    body = render.replace_status(body, render.status_line(bundle, status, url))
+    body = keep_newer_note(body, render.replace_status(body, render.status_line(bundle, status, url)))
     return with_pattern_line(body, write_pattern_line(bundle.pattern, len(bundle.groups), sample))

@@ -3,12 +3,13 @@
 import re
 from collections.abc import Mapping
 
+from aggregator.issues.text.newer_note import keep_newer_note
 from aggregator.issues.text.render import IssueStatus, enumerated, hide_status, replace_status
 from aggregator.text import long_date, plural
 
 # The machines, services and releases in a first line, whether it is busy or quiet.
 _PLACES = re.compile(
-    r"\d times?\b[^\n]{0,60}? (on [^\n]{1,2000}?)(?:, (?:since|at|last on) \d|\. \*\*This issue|\. \Z)"
+    r"\d times?\b[^\n]{0,60}? (on [^\n]{1,2000}?)(?:, (?:since|at|last on) \d|\. \*\*This |\. \Z)"
 )
 
 
@@ -26,7 +27,7 @@ def with_quiet_line(body: str, status: IssueStatus, *, is_closed: bool = False) 
             f" **This issue will close on {long_date(status.closes)}**, seven days after this notice, "
             "unless the error occurs again or somebody comments or adds a label."
         )
-    return replace_status(body, f"{line} {hide_status(status)}")
+    return keep_newer_note(body, replace_status(body, f"{line} {hide_status(status)}"))
 
 
 def describe_quiet_closing(last: float, stopped: Mapping[str, int] | None = None) -> str:

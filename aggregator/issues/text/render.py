@@ -87,7 +87,7 @@ RECORDED = 8  # environments in the hidden comment: the most frequent ones
 MARK_BYTES = 3  # of the hash of each
 
 _STATUS = re.compile(r"<!-- error-aggregator-status ([a-z0-9= ]{1,300}) -->")
-_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept", "callers"})
+_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept", "callers", "newer"})
 _FIELD = re.compile(r"(?<!\w)(\w++)=(\S*+)")
 
 
@@ -109,6 +109,7 @@ class IssueStatus(msgspec.Struct, frozen=True, kw_only=True):
     closes: Seconds = 0  # the announced time of the closing
     kept: Number = 0  # 1 if a person has attended to the issue, so that it stays open
     callers: Number = 0  # 1 if the issue has got a list of callers
+    newer: str = ""  # the hashes of the newer releases that the line names (see `newer_note`)
 
 
 def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> IssueStatus:

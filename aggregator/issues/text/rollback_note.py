@@ -8,6 +8,7 @@ from collections.abc import Collection
 from functools import partial
 from hashlib import blake2b
 
+from aggregator.issues.text.newer_note import with_newer_note
 from aggregator.issues.text.release_text import describe_release
 from aggregator.issues.text.render import BODY_CHARS, enumerated
 
@@ -31,6 +32,8 @@ def shows_rollback(body: str, releases: Collection[str]) -> bool:
 def with_rollback_note(body: str, releases: Collection[str], repository_url: str) -> str:
     """`body` with the note about these releases, if there is room for it. Without releases, the note is removed."""
     rest = _NOTE.sub("", body)
+    if releases:  # This note excludes the sentence about a newer release.
+        rest = with_newer_note(rest, {}, repository_url)
     status = _STATUS_LINE.search(rest)
     if not releases or not status:
         return rest

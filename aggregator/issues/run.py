@@ -20,6 +20,7 @@ from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.closings import is_duplicate
 from aggregator.issues.life.duplicates import renew_marks
 from aggregator.issues.life.filed import Filed
+from aggregator.issues.life.newer_releases import note_newer_releases
 from aggregator.issues.life.quiet import tend_quiet_issues
 from aggregator.issues.life.review import find_filed, review
 from aggregator.issues.life.rollbacks import note_rollbacks
@@ -105,6 +106,7 @@ def run(
         yield from show_patterns(filed, ours, settings, job.now)
         yield from add_traces(filed, ours, settings, job.now)
         yield from note_rollbacks(filed, ours, settings, job.now)
+        yield from note_newer_releases(filed, ours, settings, job.now)
         yield from tend_quiet_issues(filed, ours, settings, job.now)
     return outcomes
 

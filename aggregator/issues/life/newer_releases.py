@@ -96,9 +96,8 @@ class _ServiceReleases:
         # No release is newer than an unknown one, such as that of an occurrence without a release.
         newest = max((self._rank(name, math.inf) for name in failed.releases), default=math.inf)
         environments = failed.environments
-        if (
-            "" in environments and "" not in self._environments
-        ):  # These occurrences may be from anywhere.
+        # An occurrence without an environment may be from any of them.
+        if "" in environments and "" not in self._environments:
             environments = (environments - {""}) | self._environments.keys()
         if not environments or not environments <= self._environments.keys():
             return ""

@@ -31,7 +31,15 @@ from node.config import Config, ConfigError
 from node.config.live import LiveSettings
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
-from node.github.handlers import CLAIMED, HANDLERS, OPTIONAL, POLLS, SLOW_POLLS, WHOLE_REPOSITORY
+from node.github.handlers import (
+    CLAIMED,
+    HANDLERS,
+    OPTIONAL,
+    OPTIONAL_LISTS,
+    POLLS,
+    SLOW_POLLS,
+    WHOLE_REPOSITORY,
+)
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session
 from node.github.token import App, GitHubToken, TokenError, TokenKind, find_token
 
@@ -76,10 +84,12 @@ class GitHub(Session):
         self.denied = set[str]()
         self._runs, self._polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
         optional = self.open_lane() if with_lanes else self
+        optional_lists = self.open_lane() if with_lanes else self
         self._lane_of: dict[type[Call[Any]], Session] = {
             **dict.fromkeys(POLLS, self._polls),
             **dict.fromkeys(SLOW_POLLS, self._runs),
             **dict.fromkeys(OPTIONAL, optional),
+            **dict.fromkeys(OPTIONAL_LISTS, optional_lists),
         }
 
     async def perform(self, call: Call[T]) -> T:

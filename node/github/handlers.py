@@ -28,11 +28,12 @@ from aggregator.github import (
 )
 from aggregator.issues.code.calls import CompareCommits, ReadBlame, ReadObjects
 from aggregator.issues.life.changes import ListChangedIssues
+from aggregator.issues.same_bug.open_issues import ListOpenIssues
 from aggregator.issues.text.source import ReadTree
 from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import CreatePull
 from node.ci import actions
-from node.github import blame, claims, comments, issues, source, timeline
+from node.github import blame, claims, comments, issues, open_issues, source, timeline
 from node.github.repository import Session, read_rights
 from node.pulls.github import handlers as pull_handlers
 
@@ -44,6 +45,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ListChangedIssues: issues.list_changed_issues,
     HighestNumber: issues.read_highest_number,
     ListNewer: issues.list_newer,
+    ListOpenIssues: open_issues.list_open_issues,
     ReadIssue: issues.read_issue,
     CreateIssue: issues.create_issue,
     EditIssue: issues.edit_issue,
@@ -81,6 +83,8 @@ SLOW_POLLS: list[type[Call[Any]]] = [
 ]
 # Filing gives up on these if they are slow. They have their own lane, so that it can go on at once.
 OPTIONAL = frozenset({ReadObjects, ReadBlame, CompareCommits})
+# This list is optional, too. It has another lane, so that a slow page cannot cost an issue its blame and owners.
+OPTIONAL_LISTS = frozenset({ListOpenIssues})
 # A 403 or 404 for one of these lists concerns the whole repository, and not one issue.
 WHOLE_REPOSITORY = (ListIssues, ListChangedIssues, ListRuns)
 # Their claims leave no time for a second try.

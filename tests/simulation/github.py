@@ -46,6 +46,7 @@ from aggregator.github import (
     Unsure,
 )
 from aggregator.issues.code.calls import ReadObjects
+from aggregator.issues.same_bug.open_issues import ListOpenIssues
 from aggregator.issues.text.source import ReadTree, Tree
 from aggregator.pulls.calls import CreatePull, MarkReady, PushCommit
 from aggregator.reason import Reason
@@ -290,6 +291,8 @@ class VirtualGitHub:
                 return max((issue.number for issue in self._shown_now()), default=0)
             case ListNewer(number=number):
                 return tuple(issue for issue in self._shown_now() if issue.number > number)
+            case ListOpenIssues():
+                return tuple(issue for issue in self._shown_now() if issue.open)
             case ReadIssue():
                 return self._read_issue(call)
             case ListComments():

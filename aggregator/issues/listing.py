@@ -40,6 +40,7 @@ from aggregator.issues.due.allowance import HOUR as HOUR
 from aggregator.issues.life.endings import Progress
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.returns import find_progress
+from aggregator.issues.same_bug.open_issues import OpenIssues
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, canonical
@@ -81,6 +82,7 @@ class IssueList:
         self._services: dict[str, frozenset[str]] = {}  # by canonical group
         self._caps, self._retries = settings.caps, retries
         self._highest: int | None = None
+        self.open_issues = OpenIssues()
         for issue in issues:
             self.by_number[issue.number] = issue
             found = read_own_issue(settings, issue)

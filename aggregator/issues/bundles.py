@@ -62,6 +62,7 @@ class Bundle(msgspec.Struct, frozen=True):
     provenance: Provenance = Provenance()
     held: tuple[Related, ...] | None = None  # These errors are held by a fault; see `with_held_errors`.
     callers: tuple[ListedCaller, ...] = ()  # The most frequent one comes first.
+    same_bug: tuple[int, ...] = ()  # These open issues of people may describe the same bug.
 
     @property
     def key(self) -> FactKey:

@@ -16,6 +16,8 @@ from aggregator.issues.code.lookup import find_provenance
 from aggregator.issues.kinds.choice import kind_of, make_kind
 from aggregator.issues.kinds.outage import narrow_to_outage as narrow_to_outage
 from aggregator.issues.outages.outage_text import SHORT_NAME
+from aggregator.issues.same_bug.lookup import find_same_bug
+from aggregator.issues.same_bug.open_issues import OpenIssues
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.paths import PATIENCE as PATIENCE
@@ -33,13 +35,21 @@ def compose(
     taken: Container[str] = (),
     *,
     linked: bool = False,
+    open_issues: OpenIssues | None = None,
 ) -> Steps[CreateIssue]:
-    """`taken`: the titles of other issues. `linked`: with the facts about the code; only that asks GitHub."""
+    """`taken`: the titles of other issues. `linked`: with the facts about the code.
+
+    With `open_issues`, the body names the issues of people that may be the same bug. Without `linked` and
+    `open_issues`, GitHub gets no request.
+    """
     kind = kind_of(bundle)
     sample = yield from kind.read_sample(bundle.group, bundle.total)
     bundle = yield from kind.look_up(bundle, None)
     if linked and kind.points_at_code(bundle.total, sample):
         bundle = yield from _add_provenance(bundle, sample, settings)
+    if open_issues and sample and kind.has_code:
+        numbers = yield from find_same_bug(bundle, sample, settings, open_issues)
+        bundle = replace(bundle, same_bug=numbers)
     title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
     if title in taken:
         title = yield from tell_apart(title, bundle, sample, taken)

@@ -109,8 +109,9 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
     task = work.task
     if not work.listed.has_room(task):
         return wait_for_room(work)
+    taken = work.listed.other_titles(task)
     post = yield from compose(
-        task.bundle, work.settings, task.now, work.listed.other_titles(task), linked=True
+        task.bundle, work.settings, task.now, taken, linked=True, open_issues=work.listed.open_issues
     )
     if floor is None:
         floor = yield from work.listed.highest_number(task.repository)

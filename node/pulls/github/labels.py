@@ -4,13 +4,12 @@ import msgspec
 
 from aggregator.github import Issue
 from aggregator.pulls.calls import Labelled, ListLabelled
+from aggregator.text import rfc3339
 from node.github.client import PER_PAGE
 from node.github.issues import WireIssue, issue_of, read_page
 from node.github.repository import Session
 
-
-class WireUpdatedIssue(WireIssue, frozen=True):
-    updated_at: str = ""
+WireUpdatedIssue = WireIssue  # This name was released.
 
 
 async def list_labelled(session: Session, call: ListLabelled) -> Labelled:
@@ -18,10 +17,9 @@ async def list_labelled(session: Session, call: ListLabelled) -> Labelled:
     query = {"labels": call.label, "sort": "updated", "direction": "desc", "per_page": str(PER_PAGE)}
 
     def convert(text: str) -> list[tuple[Issue, str]]:
-        found = msgspec.json.decode(text, type=list[WireUpdatedIssue])
-        return [
-            (issue_of(each, call.repository), each.updated_at) for each in found if not each.pull_request
-        ]
+        found = msgspec.json.decode(text, type=list[WireIssue])
+        issues = (issue_of(each, call.repository) for each in found if not each.pull_request)
+        return [(issue, rfc3339(issue.updated_at)) for issue in issues]
 
     page = await read_page(session.client, f"{repository.url}/issues", query, convert, call.etag)
     return Labelled(tuple(page.items), page.etag)

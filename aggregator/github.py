@@ -154,8 +154,13 @@ def has_event(key: bytes, body: str, event: str) -> bool:
 
 def is_own_comment(key: bytes, body: str) -> bool:
     """Whether a comment begins with the genuine marker of any event."""
+    return bool(read_own_event(key, body))
+
+
+def read_own_event(key: bytes, body: str) -> str:
+    """The event with whose genuine marker a comment begins. It is empty for any other comment."""
     found = _EVENT.match(body)
-    return found is not None and body.startswith(event_marker(key, found[1]))
+    return found[1] if found and body.startswith(event_marker(key, found[1])) else ""
 
 
 def _mac(key: bytes, *parts: str) -> str:

@@ -267,7 +267,9 @@ def filed_number(group: str, repository: str, shared: SharedState) -> int:
     if len(groups) < 2:
         return min(groups, default=0)
     marks = filter(None, (shared.read(kinds.DUPLICATE, each, repository) for each in groups.values()))
-    duplicates = {each.number for each in marks if each.original in groups}
+    duplicates = {
+        number for each in marks if each.original in groups for number in (each.number, *each.followers)
+    }
     return min(groups.keys() - duplicates or groups)
 
 

@@ -24,6 +24,7 @@ from aggregator.github import (
     ListComments,
     ReadClaim,
     ReadIssue,
+    ReadReopening,
     ReadRights,
     Rejected,
     SaveFact,
@@ -262,20 +263,15 @@ def comment_once(
 
 def has_comment(settings: FilingSettings, issue: Issue, event: str) -> Steps[bool]:
     """Whether our issue has a comment for `event`. A stranger with an old invitation can forge its marker."""
-    authors = yield from list_event_authors(settings, issue, event)
+    comments = yield from ask(ListComments(issue.repository, issue.number))
+    marked = (each for each in comments if has_event(settings.marker_key, each.body, event))
+    authors = {each.author.lower() for each in marked} - {""}
     if authors & {settings.login.lower(), issue.author.lower()}:
         return True
     for author in sorted(authors):
         if (yield from ask(ReadRights(issue.repository, author))).triage:
             return True
     return False
-
-
-def list_event_authors(settings: FilingSettings, issue: Issue, event: str) -> Steps[set[str]]:
-    """The logins, in lower case, whose comments have the marker of `event`."""
-    comments = yield from ask(ListComments(issue.repository, issue.number))
-    marked = (each for each in comments if has_event(settings.marker_key, each.body, event))
-    return {each.author.lower() for each in marked} - {""}
 
 
 # Duplicates
@@ -350,6 +346,10 @@ def close_duplicate(
         fact = Fact(IssueState.FILED, now, original)
         yield from ask(SaveFact(FactKey(repository, other.group, other.generation), fact))
     event = event_of(number, original)
+    # Each closing needs its own comment, because only that tells it from a person's closing with the same account.
+    if ours.issue.state_reason == "reopened" and (yield from has_comment(settings, ours.issue, event)):
+        reopening = yield from try_ask(ReadReopening(repository, number))
+        event = f"{event}-{int(reopening[0])}" if reopening else event
     comment = f"This is the same error as #{original}, which stays open."
     yield from comment_once(settings, ours.issue, event, comment, set())
     yield from ask(

@@ -8,6 +8,8 @@ from typing import Any
 
 import msgspec
 
+FOLLOWERS = 300  # A mark has room for this many numbers, and keeps the lowest ones.
+
 
 class DuplicateMark(msgspec.Struct, frozen=True, omit_defaults=True):
     """The filer writes it for each closing by a person, under the group for which the issue was created."""
@@ -21,6 +23,7 @@ class DuplicateMark(msgspec.Struct, frozen=True, omit_defaults=True):
     original: int = 0  # The issue is a duplicate of this number. It is 0 for any other closing.
     group: str = ""  # This is the original's error, if the two errors became or already were one bug.
     has_merged: bool = False  # This closing has merged the two errors, so a reopening separates them.
-    mute: dict[str, Any] | None = (
-        None  # The duplicate had this mute before the merge, and regains it afterwards.
-    )
+    # The duplicate had this mute before the merge, and regains it afterwards.
+    mute: dict[str, Any] | None = None
+    # These issues had been merged into the duplicate, so they are closed and cannot stand for the bug either.
+    followers: tuple[int, ...] = ()

@@ -27,7 +27,7 @@ from aggregator.github import (
     save_decision,
     try_ask,
 )
-from aggregator.issues.life.duplicate_comments import find_stated_original
+from aggregator.issues.life.duplicate_comments import find_stated_original, read_discussion
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.releases import count_before, failed_before
 from aggregator.issues.life.returns import Progress, find_progress
@@ -246,7 +246,10 @@ def _find_next_original(case: Case, issue: Issue, original: Issue) -> Steps[int 
     is_judged = is_recorded(
         case.filed.closing(case.group), original, max(issue.closed_at, original.closed_at)
     )
-    return 0 if is_judged else (yield from find_stated_original(original))
+    if is_judged:
+        return 0
+    discussion = yield from read_discussion(original, case.settings)
+    return (yield from find_stated_original(original, discussion))
 
 
 def _find_mark(case: Case, issue: Issue) -> DuplicateMark | None:

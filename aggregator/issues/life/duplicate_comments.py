@@ -1,9 +1,12 @@
-"""Reads the comment "Duplicate of #12", which is GitHub's documented way to mark a duplicate.
+"""Reads the comment "Duplicate of #12", and the filer's own comments that accompany its closings.
 
-That comment does not choose the reason of the closing, so GitHub still says "completed" or "not planned".
+That comment is GitHub's documented way to mark a duplicate. It does not choose the reason of the closing, so GitHub
+still says "completed" or "not planned".
 """
 
 import re
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from aggregator.github import (
     Comment,
@@ -14,35 +17,42 @@ from aggregator.github import (
     ReadTimeline,
     Steps,
     ask,
+    read_own_event,
     try_ask,
 )
+from aggregator.issues.task import FilingSettings
 
 LATEST = 3_600  # A comment still counts this many seconds after the closing.
 
 _WORDS = re.compile(r"[\s\ufeff]*dup(?:licate)?\s+of\s+#([0-9]{1,9})\.?\s*", re.IGNORECASE)
-_CANCELLING = ("reopened", "unmarked_as_duplicate")
+# The filer comments with one of these events just before it closes an issue. For `resolve`, it comments afterwards.
+_BEFORE_CLOSING = re.compile(r"(?:duplicate|quiet|ci|job)-[0-9]")
+_AFTER_CLOSING = "order-"
 
 
-def find_stated_original(issue: Issue) -> Steps[int]:
-    """The number in the last comment that calls this closed issue a duplicate. It is 0 if no comment counts."""
-    comments = (
-        (yield from try_ask(ListComments(issue.repository, issue.number))) if issue.comments else ()
-    )
+class Discussion(NamedTuple):
+    """The comments and events that may explain the closing of an issue."""
+
+    stating: Sequence[tuple[Comment, int]]  # Each comment calls the issue a duplicate of this number.
+    closing: Sequence[Comment]  # The filer wrote each of these comments when it closed the issue.
+    events: Sequence[IssueEvent]
+
+
+def read_discussion(issue: Issue, settings: FilingSettings) -> Steps[Discussion]:
+    """This costs at most two requests, and none for an issue without comments."""
+    listed = (yield from try_ask(ListComments(issue.repository, issue.number))) if issue.comments else ()
+    comments = listed or ()
     stating = [
         (comment, number)
-        for comment in comments or ()
+        for comment in comments
         if (number := _read_number(comment)) not in (0, issue.number)
         and comment.at <= issue.closed_at + LATEST
     ]
-    if not stating:
-        return 0
-    events = yield from try_ask(ReadTimeline(issue.repository, issue.number))
-    for comment, number in reversed(stating):
-        if any(_cancels(event, comment) for event in events or ()):
-            return 0
-        if (yield from _may_mark(issue, comment.author)):
-            return number
-    return 0
+    closing = [each for each in comments if _accompanies_closing(each, issue, settings)]
+    events = (
+        (yield from try_ask(ReadTimeline(issue.repository, issue.number))) if stating or closing else ()
+    )
+    return Discussion(stating, closing, events or ())
 
 
 def _read_number(comment: Comment) -> int:
@@ -50,9 +60,34 @@ def _read_number(comment: Comment) -> int:
     return int(found[1]) if found else 0
 
 
-def _cancels(event: IssueEvent, comment: Comment) -> bool:
+def _accompanies_closing(comment: Comment, issue: Issue, settings: FilingSettings) -> bool:
+    if issue.closed_by not in (settings.login, issue.author, comment.author):
+        return False
+    event = read_own_event(settings.marker_key, comment.body)
+    if event.startswith(_AFTER_CLOSING):
+        return comment.at >= issue.closed_at
+    return bool(_BEFORE_CLOSING.match(event))
+
+
+def is_closed_by_filer(discussion: Discussion) -> bool:
+    """The fleet may use the account of a person, so the closer's login alone does not tell."""
+    return any(not _is_followed_by(each, discussion, "reopened") for each in discussion.closing)
+
+
+def find_stated_original(issue: Issue, discussion: Discussion) -> Steps[int]:
+    """The number in the last comment that calls this closed issue a duplicate. It is 0 if no comment counts."""
+    for comment, number in reversed(discussion.stating):
+        if _is_followed_by(comment, discussion, "reopened", "unmarked_as_duplicate"):
+            return 0
+        if (yield from _may_mark(issue, comment.author)):
+            return number
+    return 0
+
+
+def _is_followed_by(comment: Comment, discussion: Discussion, *kinds: str) -> bool:
     """GitHub's times have whole seconds, so the ids break a tie."""
-    return event.kind in _CANCELLING and (event.at, event.id) >= (comment.at, comment.id)
+    events = (each for each in discussion.events if each.kind in kinds)
+    return any((each.at, each.id) >= (comment.at, comment.id) for each in events)
 
 
 def _may_mark(issue: Issue, login: str) -> Steps[bool]:

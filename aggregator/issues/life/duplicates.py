@@ -28,9 +28,7 @@ from aggregator.github import (
     save_decision,
     try_ask,
 )
-from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.life.closings import (
-    ORDER_MARK,
     Case,
     address_of,
     forget_closing,
@@ -38,16 +36,19 @@ from aggregator.issues.life.closings import (
     is_duplicate,
     is_recorded,
 )
-from aggregator.issues.life.duplicate_comments import LATEST, find_stated_original
+from aggregator.issues.life.duplicate_comments import (
+    LATEST,
+    find_stated_original,
+    is_closed_by_filer,
+    read_discussion,
+)
 from aggregator.issues.life.filed import Filed, FiledIssue
-from aggregator.issues.life.stale import STALE_LABEL
-from aggregator.issues.listing import event_of, list_event_authors
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.duplicate_merges import merge_duplicate, separate_duplicate
 from aggregator.issues.triage.orders import groups_of_issue
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
-from aggregator.state.duplicates import DuplicateMark
+from aggregator.state.duplicates import FOLLOWERS, DuplicateMark
 from aggregator.state.outages import is_outage
 
 _RENEWED = 50  # One run looks at this many outdated marks, and later runs look at the others.
@@ -119,7 +120,9 @@ def _update_mark(filed: Filed, known: FiledIssue, issue: Issue, settings: Filing
     if old and new and _is_same_closing(old, issue) and old.original == new.original:
         # Only a new closing merges the errors again after a `split`.
         yield from _save(
-            filed, known, replace(new, group=old.group, has_merged=old.has_merged, mute=old.mute)
+            filed,
+            known,
+            replace(old, reason=new.reason, updated_at=new.updated_at, comments=new.comments),
         )
         return False
     was_separated = bool(old) and (yield from _withdraw(filed, known, issue))
@@ -145,20 +148,21 @@ def _read_mark(
         return None
     if not (old and _is_same_closing(old, issue)) and _is_judged(filed, known, issue):
         return None
-    if _is_completed_by_filer(filed, known, issue, settings):
+    if is_app(issue.closed_by) and issue.closed_by in (settings.login, issue.author):
+        return None
+    discussion = yield from read_discussion(issue, settings)
+    if is_closed_by_filer(discussion):
         return None
     original = (
         (yield from ask(DuplicateOf(issue.repository, issue.number))) if is_duplicate(issue) else 0
     )
-    if original and (yield from _is_merged_by_filer(issue, original, settings)):
-        return None
     return DuplicateMark(
         number=known.number,
         closed_at=int(issue.closed_at),
         reason=issue.state_reason,
         updated_at=int(issue.updated_at),
         comments=issue.comments,
-        original=original or (yield from find_stated_original(issue)),
+        original=original or (yield from find_stated_original(issue, discussion)),
     )
 
 
@@ -170,31 +174,6 @@ def _is_judged(filed: Filed, known: FiledIssue, issue: Issue) -> bool:
     return is_recorded(closing, issue, issue.closed_at) or (is_duplicate(issue) and is_about_original)
 
 
-def _is_completed_by_filer(
-    filed: Filed, known: FiledIssue, issue: Issue, settings: FilingSettings
-) -> bool:
-    """The fleet may use the account of a person, so the closer's login alone does not tell."""
-    if issue.state_reason != "completed" or issue.closed_by not in (settings.login, issue.author):
-        return False
-    ends_by_itself = find_kind(filed.shared, canonical(filed.shared, known.group)).has_phases
-    return (
-        is_app(issue.closed_by)
-        or ends_by_itself
-        or ORDER_MARK in issue.body
-        or STALE_LABEL in issue.labels
-    )
-
-
-def _is_merged_by_filer(issue: Issue, original: int, settings: FilingSettings) -> Steps[bool]:
-    """The filer's comment stays after a `split` and a reopening, so the closer must be an account of the fleet, too."""
-    authors = yield from list_event_authors(settings, issue, event_of(issue.number, original))
-    return bool(authors) and issue.closed_by.lower() in {
-        *authors,
-        settings.login.lower(),
-        issue.author.lower(),
-    }
-
-
 # Merging and separating
 
 
@@ -203,14 +182,17 @@ def _record_original(filed: Filed, known: FiledIssue, issue: Issue, mark: Duplic
     shared, repository = filed.shared, filed.repository
     other = yield from _find_mergeable(filed, known, mark.original)
     if other is None or other.group in joined(shared, known.group):
-        if filed.is_main(
-            known.group, known.number
-        ):  # The comment may have come after the closing was recorded.
+        # The comment may have come after the closing was recorded.
+        if filed.is_main(known.group, known.number):
             yield from forget_closing(filed, known.group)
         yield from _save(filed, known, replace(mark, group=other.group if other else ""))
         return False
     mute = shared.read(kinds.MUTE, canonical(shared, known.group))
-    mark = replace(mark, group=other.group, has_merged=True, mute=mute and dict(mute))
+    issues = filter(None, map(filed.issue_of, joined(shared, known.group) - {known.group}))
+    followers = tuple(sorted(each.number for each in issues)[:FOLLOWERS])
+    mark = replace(
+        mark, group=other.group, has_merged=True, mute=mute and dict(mute), followers=followers
+    )
     changes = merge_duplicate(filed, known.group, other.group)
     changes.append(kinds.DUPLICATE.change(known.group, repository, value=mark))
     subject, groups = f"{address_of(issue)} by {issue.closed_by}", (known.group, other.group)

@@ -1,11 +1,10 @@
 """Finishes the body of every kind of issue, with the parts that all kinds share."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from aggregator.github import issue_marker
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
-from aggregator.text import join_with_and
 
 MUTE_CHARS = 15  # Commands take any beginning of a name that only one error has.
 FOOTER = "---\nerror-aggregator created this issue"
@@ -32,18 +31,11 @@ def finish_body(
     parts = [
         "\n\n".join(opening) + f" {marker}",
         *details,
-        _describe_same_bug(bundle.same_bug),
         bundle.predecessor and f"It occurred again after {bundle.predecessor} was closed.",
         link_page(bundle.group, settings),
         f"{FOOTER} {promise}\nTo mute this error, {mute}.",
     ]
     return "\n\n".join(filter(None, parts))
-
-
-def _describe_same_bug(numbers: Sequence[int]) -> str:
-    """The sentence has only the numbers, because anybody may have written the text of these issues."""
-    links = [f"#{number}" for number in numbers]
-    return f"{join_with_and(links)} may be the same bug." if links else ""
 
 
 def link_page(group: str, settings: FilingSettings) -> str:

@@ -39,7 +39,6 @@ from aggregator.issues.text.render import (
 )
 from aggregator.issues.triage.lookups import find_resolution
 from aggregator.reason import Reason
-from aggregator.state import kinds
 from aggregator.state.closing import Closing
 
 
@@ -87,21 +86,12 @@ def is_outdated(work: WorkView, issue: Issue) -> bool:
     task, old = work.task, read_status(issue.body)
     if old is None or needs_update(old, status_of(task.bundle, task.now), work.settings.update_interval):
         return True
-    if update_held(issue.body, task.bundle) != issue.body or _lacks_duplicate(work, old):
+    if update_held(issue.body, task.bundle) != issue.body or old.duplicates != task.bundle.duplicates:
         return True
     progress = work.find_progress()
     return render.lacks_news(
         old, task.bundle, progress.closed_at if progress.state == "returned" else 0.0
     )
-
-
-def _lacks_duplicate(work: WorkView, old: render.IssueStatus) -> bool:
-    """Whether the first line was written before a person closed another issue as a duplicate of this one."""
-    bundle, shared = work.task.bundle, work.listed.filed.shared
-    if old.quiet or bundle.total.count == old.count:
-        return False
-    marks = (shared.read(kinds.DUPLICATE, each, bundle.repository) for each in bundle.groups)
-    return any(mark and mark.has_merged and old.updated <= mark.closed_at for mark in marks)
 
 
 # The issue was closed

@@ -54,6 +54,7 @@ def bundle(
     shared = known.shared
     generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
     pulls = [shared.read(kinds.PULL, each, repository) for each in generations]
+    marks = filter(None, (shared.read(kinds.DUPLICATE, each, repository) for each in generations))
     earlier = shared.read(kinds.PREDECESSOR, group, repository)
     common = Bundle(
         group=group,
@@ -72,6 +73,7 @@ def bundle(
         additions=rules.additions(facets),
         pattern=pattern_of(shared, group),
         callers=tuple((yield from list_counted_callers(group, known, services))),
+        duplicates=sum(each.has_merged and each.group in generations for each in marks),
     )
     return (yield from kind.collect(common, known, services))
 

@@ -87,7 +87,7 @@ RECORDED = 8  # environments in the hidden comment: the most frequent ones
 MARK_BYTES = 3  # of the hash of each
 
 _STATUS = re.compile(r"<!-- error-aggregator-status ([a-z0-9= ]{1,300}) -->")
-_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept", "callers", "newer"})
+_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept", "callers", "newer", "duplicates"})
 _FIELD = re.compile(r"(?<!\w)(\w++)=(\S*+)")
 
 
@@ -110,6 +110,9 @@ class IssueStatus(msgspec.Struct, frozen=True, kw_only=True):
     kept: Number = 0  # 1 if a person has attended to the issue, so that it stays open
     callers: Number = 0  # 1 if the issue has got a list of callers
     newer: str = ""  # the hashes of the newer releases that the line names (see `newer_note`)
+    duplicates: Number = (
+        0  # The line includes the counts of this many issues that people have closed as duplicates.
+    )
 
 
 def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> IssueStatus:
@@ -123,6 +126,7 @@ def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> Iss
         updated=int(now),
         environments="".join(_mark_environments(bundle.total)),
         callers=int(bool(bundle.callers)),
+        duplicates=bundle.duplicates,
     )
     return replace(status, first=min(old.first, first), reopened=old.reopened) if old else status
 
@@ -405,6 +409,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         *describe_fault(bundle, record),
         settings.describe_cause(record) if record and not is_fault else "",
+        _describe_same_bug(bundle.same_bug),
         _origin(bundle, record, url),
         describe_changes(bundle.provenance, url),
         describe_outage(bundle),
@@ -447,6 +452,12 @@ def _error(record: ErrorRecord, stack_trace: bool) -> str:
         ]
     lines += [f"{name}: {text}" for name, text in request_and_task(record).items()]
     return fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
+
+
+def _describe_same_bug(numbers: Collection[int]) -> str:
+    """The sentence has only the numbers, because anybody may have written the text of these issues."""
+    links = [f"#{number}" for number in numbers]
+    return f"{join_with_and(links)} may be the same bug." if links else ""
 
 
 def _origin(bundle: Bundle, record: ErrorRecord | None, repository_url: str) -> str:

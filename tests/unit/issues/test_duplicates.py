@@ -3,14 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import NotSent
+from aggregator.github import NotSent, event_marker
 from aggregator.issues.knowledge import filed_number, find_closing
-from aggregator.issues.life.stale import STALE_LABEL
-from aggregator.issues.task import OWN_LABEL
 from aggregator.issues.text.render import read_status
 from aggregator.issues.triage.orders import FOREVER
 from aggregator.reason import Reason
 from aggregator.state import canonical, issue_subject, joined, kinds, merge_subject
+from tests.simulation.checks import KEY
 from tests.simulation.github import BOT
 from tests.unit.desk import WINDOW, Desk, github
 from tests.unit.factories import name
@@ -166,10 +165,25 @@ def test_undo_cancels_the_mark_at_any_time(team, original, in_words):
     )
 
 
-@pytest.mark.parametrize(("labels", "counts"), [((OWN_LABEL,), True), ((OWN_LABEL, STALE_LABEL), False)])
-def test_fleet_that_uses_a_persons_account_tells_its_own_closing_from_theirs(labels, counts):
+@pytest.mark.parametrize(
+    ("event", "is_reopened", "counts"),
+    [
+        ("quiet-1-5", False, False),
+        ("ci-1-2-0", False, False),
+        ("quiet-1-5", True, True),
+        ("ci-1-2-0", True, True),
+        ("order-1-5", True, True),
+        ("ci-broken-1-2", False, True),
+        ("answer-1-5", False, True),
+    ],
+)
+def test_fleet_that_uses_a_persons_account_tells_its_own_closing_from_theirs(event, is_reopened, counts):
     team = Team(login="maintainer")
-    team.hub.label(1, *labels)
+    team.hub.comment(1, event_marker(KEY, event))
+    if is_reopened:
+        team.hub.close(1, "completed")
+        team.hub.reopen(1)
+    team.wait()
     team.hub.close(1, "completed")
     team.hub.comment(1, "Duplicate of #3")
     assert team.follows_original() == counts
@@ -294,13 +308,44 @@ def test_after_a_split_only_a_new_closing_merges_again(duplicate, original, erro
     assert team.is_merged()
 
 
-def test_person_can_merge_what_the_filer_had_closed_before_a_split(team):
-    for value in (True, None):
+@pytest.mark.parametrize("account", [BOT, "maintainer"])
+def test_person_can_merge_what_the_filer_had_closed_before_a_split(monkeypatch, account):
+    monkeypatch.setattr("tests.simulation.github.BOT", account)
+    team = Team(login=account)
+    for value in (True, None, True, None):
         team.desk.rule("merge", EDGE, value)
         team.fail(2)
-    assert (team.open(), team.is_merged()) == ([1, 2], False)
+        assert (team.hub.issues[2].issue.open, team.is_merged()) == (not value, bool(value))
     team.close(2, 1)
     assert team.is_merged()
+
+
+def test_issue_that_was_merged_into_the_duplicate_does_not_take_its_place(team):
+    team.desk.see(3)
+    team.desk.rule("merge", EDGE, True)
+    team.run()
+    team.close(1, 4)
+    assert (team.open(), filed_number(name(1), "acme/app", team.shared)) == ([4], 4)
+    team.wait(2 * DAY)
+    team.run()
+    assert team.status(4).quiet
+
+
+@pytest.mark.parametrize("days", [0, 2])
+@pytest.mark.parametrize("undo", ["reopen", "split"])
+def test_original_loses_the_duplicates_count_when_they_are_separated(team, undo, days):
+    first = team.status(2)
+    team.close(1, 2)
+    team.fail(1, count=50)
+    team.wait(days * DAY)
+    team.run()
+    assert team.status(2).count == 56
+    if undo == "reopen":
+        team.hub.reopen(1)
+    else:
+        team.desk.rule("merge", EDGE, None)
+    team.run()
+    assert (team.status(2).count, team.status(2).last) == (first.count, first.last)
 
 
 @pytest.mark.parametrize("silence", ["mute", "decline"])

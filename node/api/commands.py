@@ -59,6 +59,7 @@ from node.clock import run_in_slices
 from node.config.live import needs_restart
 
 ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset", *RESOLVING)
+_FOR_WHOLE_BUG = ("mute", "unmute", "refile")  # Given a duplicate, these would change its original.
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
 ExamineRepository = Callable[[RepositoryCheck], Awaitable[list[Finding]]]
 
@@ -124,7 +125,7 @@ class Commands:
         return list(dict.fromkeys(groups))
 
     def _check_issue(self, name: str, action: str) -> None:
-        """Explain the two commands that fail if `name` is a person's issue or a merged duplicate."""
+        """Explain the commands that fail if `name` is a person's issue or a merged duplicate."""
         repository, number = read_issue_name(name) or ("", 0)
         groups = groups_of_issue(self._state, repository, number)
         if action == "merge" and number and not groups:
@@ -132,11 +133,11 @@ class Commands:
                 f"the fleet did not create the issue {repository}#{number}: if it is the same bug, "
                 f"close the fleet's issue on GitHub as a duplicate of #{number}"
             )
-        for place, group in groups.items() if action == "mute" and len(groups) == 1 else ():
+        for place, group in groups.items() if action in _FOR_WHOLE_BUG and len(groups) == 1 else ():
             if (mark := find_duplicate_mark(self._state, group, place, number)) and mark.group:
                 raise BadRequestError(
                     f"#{number} is a duplicate of #{mark.original}, which counts both errors: "
-                    f"to mute both, run `aggregator mute {place}#{mark.original}`"
+                    f"to {action} both, name #{mark.original}; to separate them, reopen #{number} on GitHub"
                 )
 
     def _changes(self, group: str, verdicts: list[Verdict], request: DecisionRequest) -> list[Change]:

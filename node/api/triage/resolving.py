@@ -69,20 +69,15 @@ def _plan(services: Services, groups: list[str], deed: Deed) -> Slowly[ResolvePl
             )
         order = yield from make_order(group, services.known, deed, services.issues.window)
         plan.changes.append(kinds.RESOLVE.change(group, value=order))
-        plan.issues.extend(
-            each
-            for each in index.issues_of(group, changing)
-            if each.repository.lower() in order.issues
-            and is_closed(services.known.shared, group, each.repository) == is_undo
-        )
-        for each in index.issues_of(group, changing):
-            if each.original and not groups_of_issue(
-                services.known.shared, each.repository, each.original
-            ):
+        for issue in index.issues_of(group, changing):
+            shared, repository = services.known.shared, issue.repository
+            if issue.original and not groups_of_issue(shared, repository, issue.original):
                 plan.notes.append(
-                    f"#{each.number} is a duplicate of #{each.original}. The fleet never closes or reopens "
-                    "a person's issue, so do that on GitHub."
+                    f"#{issue.number} stays closed as a duplicate of #{issue.original}, whose state decides. "
+                    "The fleet never closes or reopens a person's issue, so do that on GitHub."
                 )
+            elif repository.lower() in order.issues and is_closed(shared, group, repository) == is_undo:
+                plan.issues.append(issue)
         if not is_undo:
             plan.notes.extend(_describe_return(services, group))
     return plan

@@ -306,7 +306,7 @@ def why_state(row: ErrorRow) -> str:
         )
         refile = f"aggregator refile {row.signature[:NAME]}"
         return f"held, because it began with {faults}; for an issue of its own: {refile}"
-    if row.issue and row.issue.original and row.state == "filed":
+    if row.issue and row.issue.original and row.state != "muted":
         return _explain_duplicate(row, row.issue.original)
     return "reaches its threshold if it occurs again" if _is_quiet(row) else why(row.reason)
 

@@ -59,6 +59,7 @@ async def test_answers_name_the_persons_issue_until_ours_reopens(node, monkeypat
     ]
     ruled = await node.commands.decide(DecisionRequest(action="resolve", subject="1"))
     assert "never closes or reopens a person's issue" in " ".join(ruled.notes)
+    assert ruled.issues == []
     await node.file()
     assert node.open() == [2, 3]
 
@@ -74,8 +75,9 @@ async def test_both_errors_show_the_open_issue_until_they_are_split(node):
     await node.order("mute", "1")
     await close(node, 1, 2)
     assert [(each["issue"]["number"], each["state"]) for each in await node.rows()] == [(2, "filed")] * 2
-    with pytest.raises(BadRequestError, match="#1 is a duplicate of #2"):
-        await node.order("mute", "1")
+    for action in ("mute", "unmute", "refile"):
+        with pytest.raises(BadRequestError, match="#1 is a duplicate of #2"):
+            await node.order(action, "1")
     await node.order("split", "1")
     assert [bool(node.known.shared.read(kinds.MUTE, each)) for each in node.names] == [True, False]
     await node.order("unmute", "1")

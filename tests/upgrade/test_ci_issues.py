@@ -34,7 +34,7 @@ def upgraded(name, release="125679b"):
     for key, fact in old.facts:
         known.shared.put_fact(key, fact)
     for issue, comments in old.issues:
-        github.issues[issue.number] = Stored(issue, lambda: 0.0)
+        github.issues[issue.number] = Stored(issue, lambda: 0.0, lambda: github.world.now)
         github.issues[issue.number].comments = list(comments)
     github.refs = old.refs
     github.world.now += 600

@@ -92,9 +92,8 @@ def _is_same_closing(mark: DuplicateMark, issue: Issue) -> bool:
 def _is_current(mark: DuplicateMark, issue: Issue) -> bool:
     if not _is_same_closing(mark, issue) or mark.reason != issue.state_reason:
         return False
-    if mark.original or is_duplicate(
-        issue
-    ):  # GitHub's *Undo* can come at any time, and adds no comment.
+    # GitHub's *Undo* can come at any time, and adds no comment.
+    if mark.original or is_duplicate(issue):
         return (mark.updated_at, mark.comments) == (int(issue.updated_at), issue.comments)
     return mark.comments == issue.comments or mark.updated_at > mark.closed_at + LATEST
 
@@ -119,11 +118,8 @@ def _update_mark(filed: Filed, known: FiledIssue, issue: Issue, settings: Filing
     new = yield from _read_mark(filed, known, issue, old, settings)
     if old and new and _is_same_closing(old, issue) and old.original == new.original:
         # Only a new closing merges the errors again after a `split`.
-        yield from _save(
-            filed,
-            known,
-            replace(old, reason=new.reason, updated_at=new.updated_at, comments=new.comments),
-        )
+        renewed = replace(old, reason=new.reason, updated_at=new.updated_at, comments=new.comments)
+        yield from _save(filed, known, renewed)
         return False
     was_separated = bool(old) and (yield from _withdraw(filed, known, issue))
     if new and new.original:

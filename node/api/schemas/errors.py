@@ -70,7 +70,7 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
         return f"a search has at most {limits.SEARCH_CHARS:,} characters: paste only the message"
 
 
-class IssueRef(msgspec.Struct, frozen=True):
+class IssueRef(msgspec.Struct, frozen=True, omit_defaults=True):
     repository: str
     number: int
     url: str

@@ -68,7 +68,7 @@ async def test_answers_name_the_persons_issue_until_ours_reopens(node, monkeypat
     await node.send(EXPORT, release="2.1")
     await node.file()
     row = await find_row(node, 0)
-    assert (node.open(), row["issue"]["original"], row["closed"]) == ([1, 2], 0, False)
+    assert (node.open(), row["issue"].get("original"), row["closed"]) == ([1, 2], None, False)
 
 
 async def test_both_errors_show_the_open_issue_until_they_are_split(node):

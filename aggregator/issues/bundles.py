@@ -63,9 +63,8 @@ class Bundle(msgspec.Struct, frozen=True):
     held: tuple[Related, ...] | None = None  # These errors are held by a fault; see `with_held_errors`.
     callers: tuple[ListedCaller, ...] = ()  # The most frequent one comes first.
     same_bug: tuple[int, ...] = ()  # These open issues of people may describe the same bug.
-    duplicates: int = (
-        0  # People have merged this many errors into it by closing their issues as duplicates.
-    )
+    # People have merged this many errors into it by closing their issues as duplicates.
+    duplicates: int = 0
 
     @property
     def key(self) -> FactKey:

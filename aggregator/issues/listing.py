@@ -346,7 +346,7 @@ def close_duplicate(
         fact = Fact(IssueState.FILED, now, original)
         yield from ask(SaveFact(FactKey(repository, other.group, other.generation), fact))
     event = event_of(number, original)
-    # Each closing needs its own comment, because only that tells it from a person's closing with the same account.
+    # A person may use the filer's account, so only a new comment shows that the filer has closed the issue again.
     if ours.issue.state_reason == "reopened" and (yield from has_comment(settings, ours.issue, event)):
         reopening = yield from try_ask(ReadReopening(repository, number))
         event = f"{event}-{int(reopening[0])}" if reopening else event

@@ -1,4 +1,4 @@
-"""What the fleet remembers about whether a person has closed an issue as a duplicate.
+"""The decision that records whether a person has closed an issue as a duplicate.
 
 A duplicate of another issue of the fleet is also a merge, which every release understands. This decision adds which of
 the two issues stays open, because an ordinary merge keeps the lower number.

@@ -5,7 +5,7 @@
 | by the filer, because a person resolved the error | fixed |
 | with a label such as `stale`, or by an app as not planned | automatic: nobody has decided anything |
 | as not planned, by a person with triage access | declined |
-| as a duplicate, by its reason or by a comment (see `duplicates`) | that of its original |
+| as a duplicate, by its reason or by a comment (see `duplicates`) | the meaning of the original's closing |
 | as a duplicate of an issue that a stranger has closed, or that is gone or hidden | fixed |
 | as a duplicate, but an operator has split the two errors since | automatic |
 | in any other way | fixed |

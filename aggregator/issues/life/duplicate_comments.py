@@ -1,7 +1,7 @@
 """Reads the comment "Duplicate of #12", and the filer's own comments that accompany its closings.
 
-That comment is GitHub's documented way to mark a duplicate. It does not choose the reason of the closing, so GitHub
-still says "completed" or "not planned".
+GitHub documents "Duplicate of #12" as a way to mark a duplicate. The comment does not set the reason of the closing, so
+GitHub still says "completed" or "not planned".
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Follows the people who close one of our issues as a duplicate, and who take that back.
+"""Records that a person has closed one of our issues as a duplicate, or has undone that closing.
 
 | a person | the filer |
 |---|---|

@@ -93,7 +93,7 @@ class _ServiceReleases:
 
     def choose(self, failed: Places, shown: Collection[str]) -> str:
         """The first newer release that has run in every environment of the error. It is empty if there is none."""
-        # No release is newer than an unknown one, such as that of an occurrence without a release.
+        # If an occurrence has no release or an unknown release, no release can be proved newer.
         newest = max((self._rank(name, math.inf) for name in failed.releases), default=math.inf)
         environments = failed.environments
         # An occurrence without an environment may be from any of them.
@@ -136,7 +136,7 @@ class _ServiceReleases:
     def _runs(self, deployment: Deployment) -> bool:
         """The pauses of a job do not count as stops."""
         run, last_seen = deployment.started.run, self._find_last_seen(deployment)
-        if run.last_seen - run.since >= DAY:  # It is no job.
+        if run.last_seen - run.since >= DAY:  # A run of a whole day means a server.
             return self._now - last_seen <= SILENCE
         is_left_behind = deployment.runs.last_seen - last_seen > STOPPED_AFTER
         return not is_left_behind and self._now - last_seen <= JOB_PAUSE

@@ -110,9 +110,8 @@ class IssueStatus(msgspec.Struct, frozen=True, kw_only=True):
     kept: Number = 0  # 1 if a person has attended to the issue, so that it stays open
     callers: Number = 0  # 1 if the issue has got a list of callers
     newer: str = ""  # the hashes of the newer releases that the line names (see `newer_note`)
-    duplicates: Number = (
-        0  # The line includes the counts of this many issues that people have closed as duplicates.
-    )
+    # The line includes the counts of this many issues that people have closed as duplicates.
+    duplicates: Number = 0
 
 
 def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> IssueStatus:

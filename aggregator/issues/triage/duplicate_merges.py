@@ -1,6 +1,6 @@
 """The decisions that merge a duplicate into its original, and that separate the two again.
 
-They differ from those of `merge` in one way: the original's state wins. Either error may provide the canonical name of
+Unlike the command `merge`, this merge keeps the original's state. Either error may provide the canonical name of
 the whole bug, so the duplicate's names get the original's mute, decline and closing.
 """
 

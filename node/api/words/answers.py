@@ -318,7 +318,7 @@ def _explain_duplicate(row: ErrorRow, original: int) -> str:
 
 
 def list_originals(issues: Iterable[IssueRef]) -> list[str]:
-    """The addresses of the issues of which these issues are duplicates."""
+    """For each of these issues that is a duplicate, return the address of its original."""
     return [each.original_url for each in issues if each.original]
 
 

@@ -15,6 +15,7 @@ from tests.releases import unpack_release
 
 # By release, the latest first: the names that no short wrapper can serve. The changelog names them. Never add one.
 LOST = {
+    "b5ec3891": set(),
     "ff07cd5c": set(),
     "191ed9f2": set(),
     "88f5eb57": set(),

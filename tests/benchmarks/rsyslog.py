@@ -3,6 +3,7 @@
 It runs with its own socket and files, in its own network namespace. The system's log and settings stay untouched.
 
 A C program sends one datagram for each message to `imuxsock`, with `max_dgram_qlen` at 512.
+The main queue is direct, because rsyslog is fastest on two cores if the thread that reads a message also writes it.
 """
 
 import os
@@ -23,6 +24,7 @@ NAMESPACE = (
 )
 CONFIG = """\
 global(workDirectory="{directory}" processInternalMessages="on")
+main_queue(queue.type="Direct")
 module(load="imuxsock" SysSock.Use="off")
 input(type="imuxsock" Socket="{directory}/socket" RateLimit.Interval="0")
 if $inputname == "imuxsock" then action(type="omfile" file="{directory}/log" sync="off")

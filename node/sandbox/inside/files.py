@@ -93,8 +93,9 @@ def matches(steps: list[str], parts: list[str]) -> bool:
 
 
 def below_top(tar: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:
-    """The entries without the top folder that GitHub adds."""
+    """The entries as a usual clone has them: without GitHub's top folder, and without write access for the group."""
     for member in tar:
+        member.mode = 0o755 if member.isdir() or member.mode & 0o100 else 0o644
         member.name = member.name.partition("/")[2]
         if member.name and not member.isdev() and ".." not in member.name.split("/"):
             yield member

@@ -143,6 +143,9 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     fallback_note: str = ""  # The description gets this note if `check` cannot run and is replaced.
     is_second_turn: bool = False  # The engine corrects its own change, which is in `changes`.
     red_draft: tuple[Change, ...] | None = None  # A round repairs these changes, on which CI has failed.
+    other_pythons: tuple[
+        str, ...
+    ] = ()  # The check uses one of these if the machine lacks all `pythons`.
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -199,6 +202,7 @@ class Checked(msgspec.Struct, frozen=True):
     failures: tuple[tuple[str, str], ...] = ()  # Each pair has a failed test's name and its message.
     usage: str = ""  # Our agent reports what it has spent, but only if it can afford another turn.
     is_unproven: bool = False  # The change breaks no test, but only a run of CI can prove it.
+    other_python: str = ""  # The check ran with this version of `Fix.other_pythons`.
 
 
 def hash_blob(content: bytes) -> str:

@@ -129,13 +129,14 @@ async def choose_version(fix: Fix, run: Callable[[Fix], Awaitable[Checked]]) -> 
 def conclude(fix: Fix, checked: Checked) -> Checked:
     """Add what the check proves. Raises `SandboxError` if it may have failed only for lack of a Python."""
     notes = [fix.origin, *checked.notes]
-    if checked.lacks_python and fix.pythons:
+    if fix.pythons and (checked.lacks_python or checked.other_python):
         python = f"Python {fix.pythons[0]}"
-        if checked.failed_before and not checked.passed_after:
+        if checked.lacks_python and checked.failed_before and not checked.passed_after:
             raise SandboxError(
                 f"this machine lacks {python}, which the project needs: install it with venv"
             )
-        notes.append(f"The project uses {python}, but the check ran on a machine without it.")
+        note = f"The project uses {python}, but the check ran on a machine without it."
+        notes.append(f"{note} It used Python {checked.other_python}." if checked.other_python else note)
     if fix.load and checked.passed_after:
         if judge_fit(fix.load, checked) is Fit.BROKEN:
             output = f"{fix.load.path} does not load: {find_error(checked.load_failure)}"
@@ -191,6 +192,7 @@ async def run_checks(
                     )
                 else:
                     checked = await check_engine(sandbox, fix, extra, checkout)
+                checked = replace(checked, other_python=sandbox.other_python)
         return await trio.to_thread.run_sync(private, checked, environment)
     raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
 
@@ -208,6 +210,7 @@ async def _connect(
     secrets = {name: value for name, value in environment.items() if name.startswith("AGENT_")}
     job = {
         "versions": fix.pythons,
+        "other_versions": fix.other_pythons,
         "prefers_own_python": fix.fixer != ENGINE,
         "pythons": [f"{prefix}/bin" for prefix in find_pythons()],
         "keywords": [*map(choose_keyword, fix.reported.crashes), *fix.reported.tests],

@@ -31,6 +31,7 @@ class Answer(msgspec.Struct, frozen=True):
     checked: Checked | None = None
     rewritten: frozenset[str] = frozenset()
     content: bytes = b""
+    other_python: str = ""
 
 
 class Connection:
@@ -51,7 +52,7 @@ class Connection:
         self._toolbox = toolbox
         self._stream, self._secrets, self._hide = stream, secrets, hide
         self.seconds, self._end = seconds, trio.current_time() + seconds
-        self.lacks_python = False
+        self.lacks_python, self.other_python = False, ""
 
     @property
     def seconds_left(self) -> float:
@@ -62,7 +63,8 @@ class Connection:
         async with await trio.open_file(archive, "rb") as file:
             while part := await file.read(MIB):
                 await self._stream.send_all(part)
-        self.lacks_python = decode_answer(await self._receive()).lacks_python
+        answer = decode_answer(await self._receive())
+        self.lacks_python, self.other_python = answer.lacks_python, answer.other_python
 
     async def open_copy(
         self, name: str, changes: Sequence[Change] = (), keeps_packages: bool = False

@@ -53,11 +53,16 @@ def main() -> None:
 
 
 def serve(job: dict[str, Any], room: str, requests: SimpleQueue[bytes]) -> None:
-    python = find_python(job)
+    preferred = find_python(job)
+    # A node that started before an upgrade sends no other versions.
+    others = job.get("other_versions")
+    other = find_python(job | {"versions": others}) if others and not preferred else None
+    python = preferred or other
     if job["versions"] and python:
         job["environment"] |= {"PYTHON": python, "UV_PYTHON": python}
     job["python"] = python or sys.executable
-    send({"lacks_python": bool(job["versions"]) and not python})
+    version = os.path.basename(other or "").removeprefix("python")
+    send({"lacks_python": bool(job["versions"]) and not preferred, "other_python": version})
     copy = None
     while True:
         action, arguments = json.loads(requests.get())
@@ -98,6 +103,7 @@ def read_requests(requests: SimpleQueue[bytes]) -> None:
 
 def limit(memory: int, processes: int) -> None:
     os.nice(10)
+    os.umask(0o022)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     resource.setrlimit(resource.RLIMIT_DATA, (memory, memory))
     resource.setrlimit(resource.RLIMIT_NPROC, (processes, processes))

@@ -81,12 +81,14 @@ async def check_engine(
 ) -> Checked:
     """Find a check that runs, and let the engine work where it ran. Without `edit`, it only finds the check."""
     nothing = Checked(True, False, (), "", check=fix.check)
-    if sandbox.lacks_python:
+    if sandbox.lacks_python and not sandbox.other_python:
         why = (
             f"this machine lacks Python {fix.pythons[0]}, which the project needs: install it with venv"
         )
         return replace(nothing, cannot_run=why)
     check, baseline, why = await choose_check(sandbox, fix, extra, checkout)
+    if why and sandbox.other_python:
+        why = f"with Python {sandbox.other_python} in place of the missing {fix.pythons[0]}, {why}"
     count = len(baseline.select("passed", "failed", "error"))
     if why or not fix.edit:
         return replace(

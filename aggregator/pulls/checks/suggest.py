@@ -5,7 +5,7 @@ would use the real one, and might empty it. So such a job never becomes a check.
 either, because a guess runs all tests.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from aggregator.ci.logs.facts import read_facts
@@ -13,7 +13,7 @@ from aggregator.pulls.checks.guess import find_folder, guess_checks
 from aggregator.pulls.checks.workflows import Candidate, Wanted, find_job_with_services, rank_runs
 from aggregator.pulls.fix import find_files
 from aggregator.pulls.fixers.python.manifest import Unreadable
-from aggregator.pulls.fixers.python.project import find_project_pythons
+from aggregator.pulls.fixers.python.project import find_allowed_minors, find_project_pythons
 from aggregator.records.record import ErrorRecord
 from aggregator.text import brief, code_span
 
@@ -71,6 +71,29 @@ def why_unsafe(files: Mapping[str, str], repository: str) -> str:
         "Give the coding agent a check that needs no service: "
         f"`aggregator config set pulls.checks.{repository or 'OWNER/REPOSITORY'} 'COMMAND'`"
     )
+
+
+def find_other_pythons(
+    files: Mapping[str, str], record: ErrorRecord | None, preferred: Sequence[str]
+) -> tuple[str, ...]:
+    """The versions that may replace the `preferred` ones on a machine that lacks them. Call it in a thread.
+
+    If a Dockerfile pins 3.13, CI tests 3.10 and the metadata allows 3.10 to 3.13, they are 3.10, 3.12 and 3.11.
+    """
+    if not preferred:
+        return ()
+    path = _find_failing_file(files, record)
+    tested = [version for each in rank_runs(files, Wanted(path)) for version in each.run.pythons]
+    try:
+        allowed = [f"3.{minor}" for minor in find_allowed_minors(find_folder(files, path), files)]
+    except Unreadable:
+        allowed = []
+
+    def distance(version: str) -> int:
+        return abs(int(version[2:]) - int(preferred[0][2:]))
+
+    found = dict.fromkeys([*sorted(tested, key=distance), *sorted(allowed, key=distance)])
+    return tuple(version for version in found if version not in preferred)
 
 
 def _choose_pythons(files: Mapping[str, str], runs: list[Candidate], wanted: Wanted) -> tuple[str, ...]:

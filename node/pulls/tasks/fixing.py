@@ -16,7 +16,13 @@ from aggregator.github import Call, Head, Issue, OldFile
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Cause, classify, text_of
 from aggregator.pulls.causes.own import describe_category
-from aggregator.pulls.checks.suggest import Suggestion, describe_fallback, suggest, why_unsafe
+from aggregator.pulls.checks.suggest import (
+    Suggestion,
+    describe_fallback,
+    find_other_pythons,
+    suggest,
+    why_unsafe,
+)
 from aggregator.pulls.comments.requests import read_errors
 from aggregator.pulls.failed_job import FIX_IS_OFF, why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Fix, NoFix, script
@@ -142,9 +148,9 @@ class Fixing(NamedTuple):
 
     def _add_pythons(self, fix: Fix, sample: ErrorRecord, files: Files) -> Fix:
         """A team's own commands need the project's Python, whatever the fix is about."""
-        if fix.pythons or not (self.extra or fix.fixer.startswith(OWN)):
-            return fix
-        return replace(fix, pythons=files.suggest(sample).pythons)
+        if not fix.pythons and (self.extra or fix.fixer.startswith(OWN)):
+            fix = replace(fix, pythons=files.suggest(sample).pythons)
+        return replace(fix, other_pythons=find_other_pythons(files.checkout.files, sample, fix.pythons))
 
     def plan_agent(self, evidence: Evidence, files: Files) -> tuple[Fix | None, str]:
         """The fix that a coding agent would make, or why it gets no turn. A request overrules the classifier."""
@@ -173,7 +179,10 @@ class Fixing(NamedTuple):
         if len(checks) > 1:
             note = describe_fallback(suggestion.scripts[0], files.checkout.files, evidence.record)
             fix = replace(fix, fallback_note=note)
-        return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
+        others = find_other_pythons(files.checkout.files, evidence.record, suggestion.pythons)
+        return replace(
+            fix, other_checks=checks[1:], pythons=suggestion.pythons, other_pythons=others
+        ), ""
 
     def plan_second_fix(
         self, evidence: Evidence, files: Files, fix: Fix, checked: Checked

@@ -15,7 +15,7 @@ from node import sandbox
 from node.sandbox.start import PARTS
 from tests.integration.projects import INDEX, changed_files, check_fix
 from tests.integration.pulls.fixers.test_engine import EXPLAIN, PROJECT, PROVE, REPAIR
-from tests.integration.pulls.test_sandbox import TOP, repository
+from tests.integration.pulls.test_sandbox import TOP, entry, pack, repository
 from tests.needs import needs_sandbox
 from tests.unit.pull_desk import PullDesk, PullGitHub
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
@@ -215,3 +215,32 @@ async def test_engine_has_the_variables_of_the_tests_except_those_of_a_model():
     check = f"(export STAGE=test OPENAI_BASE_URL=mock; LEVEL=2 {UNITTEST})"
     checked = await check_fix(plan(check, NOTE, "echo $STAGE $LEVEL $OPENAI_BASE_URL"), PROJECT)
     assert checked.explanation == "test 2"
+
+
+@pytest.mark.long
+@needs_sandbox
+async def test_other_python_replaces_a_missing_one_and_is_named():
+    own = f"3.{sys.version_info.minor}"
+    versions = {"pythons": ("3.99",), "other_pythons": ("3.98", own)}
+    checked = await check_fix(plan(UNITTEST, REPAIR, PROVE, **versions), PROJECT)
+    assert (why_wrong(checked), why_doubt(checked)) == ("", "")
+    assert checked.notes == (
+        f"The project uses Python 3.99, but the check ran on a machine without it. It used Python {own}.",
+    )
+    broken = await check_fix(plan("false", **versions), PROJECT)
+    assert broken.cannot_run.startswith(f"with Python {own} in place of the missing 3.99, it fails")
+    assert not (await check_fix(plan(UNITTEST, pythons=(own,), other_pythons=("3.98",)), PROJECT)).notes
+
+
+@needs_sandbox
+async def test_files_of_the_archive_have_the_modes_of_a_usual_clone(tmp_path):
+    archive = pack(
+        tmp_path,
+        entry(f"{TOP}/conf", mode=0o775, type=tarfile.DIRTYPE),
+        entry(f"{TOP}/conf/keys.ini", mode=0o664),
+        entry(f"{TOP}/run.sh", mode=0o775),
+    )
+    look = script("", "touch new", "stat -c %a conf conf/keys.ini run.sh new")
+    fix = Fix(fixer="test", title="", reason="", check=(look,))
+    checked = await sandbox.check(fix, archive, {}, (), True)
+    assert checked.output.split() == ["755", "644", "755", "644"]

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from aggregator.pulls.checks.expressions import UNKNOWN, expand
-from aggregator.pulls.checks.suggest import describe_fallback, suggest, suggest_check
+from aggregator.pulls.checks.suggest import describe_fallback, find_other_pythons, suggest, suggest_check
 from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.checks.workflows import Wanted, rank_runs
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
@@ -125,6 +125,22 @@ def test_plain_linux_job_is_chosen_unless_another_one_failed():
         scripts, pythons = suggest(files, record, "3.11")
         assert scripts[0].endswith(end)
         assert pythons[:1] == python
+
+
+def test_versions_of_ci_and_then_of_the_metadata_may_replace_a_pinned_python():
+    setup = {"uses": "actions/setup-python@v5", "with": {"python-version": "3.10"}}
+    pinned = {"a.py": "", "Dockerfile": "FROM python:3.13-slim"}
+    metadata = {"pyproject.toml": '[project]\nrequires-python = ">=3.10,<3.14"'}
+    tested = project(unit=job(setup, "pytest"))
+    for files, others in [
+        (pinned, ()),
+        (tested | pinned, ("3.10",)),
+        (pinned | metadata, ("3.12", "3.11", "3.10")),
+        (tested | pinned | metadata, ("3.10", "3.12", "3.11")),
+        (pinned | {"pyproject.toml": "[broken"}, ()),
+        (metadata | {"a.py": ""}, ()),
+    ]:
+        assert find_other_pythons(files, None, suggest(files).pythons) == others, files
 
 
 REDIS = {"redis": {"image": "redis", "ports": ["6379:6379"]}}

@@ -225,6 +225,12 @@ def find_project_pythons(folder: str, files: Mapping[str, str]) -> tuple[tuple[s
         for name, pattern in _PINNED.items()
         if (found := re.search(pattern, files.get(above + name, "").lstrip("\ufeff"), re.MULTILINE))
     ][:1]
+    allowed = find_allowed_minors(folder, files)
+    return tuple(f"3.{minor}" for minor in pinned or allowed), min(pinned + allowed, default=0)
+
+
+def find_allowed_minors(folder: str, files: Mapping[str, str]) -> list[int]:
+    """The minor versions of Python 3 that the project's metadata allows. The list is empty if it names none."""
     project = read_toml(files.get(f"{folder}pyproject.toml", ""))
     setup = files.get(f"{folder}setup.cfg", "") + files.get(f"{folder}setup.py", "")
     in_setup = re.search(r"python_requires ?= ?['\"]?([^'\"\n]+)", setup)
@@ -234,12 +240,11 @@ def find_project_pythons(folder: str, files: Mapping[str, str]) -> tuple[tuple[s
         or (in_setup and in_setup[1])
     )
     ranges = [bounds for each in str(declared).split("|") if (bounds := _BOUND.findall(each))]
-    allowed = [
+    return [
         minor
         for minor in range(6, 100)
         if any(all(_allows(minor, *each) for each in bounds) for bounds in ranges)
     ]
-    return tuple(f"3.{minor}" for minor in pinned or allowed), min(pinned + allowed, default=0)
 
 
 def _allows(minor: int, operator: str, written: str, patch: str) -> bool:

@@ -203,6 +203,8 @@ class Checked(msgspec.Struct, frozen=True):
     usage: str = ""  # Our agent reports what it has spent, but only if it can afford another turn.
     is_unproven: bool = False  # The change breaks no test, but only a run of CI can prove it.
     other_python: str = ""  # The check ran with this version of `Fix.other_pythons`.
+    is_model_away: bool = False  # Our agent gave up because no model could be reached.
+    is_truncated: bool = False  # The model's server has dropped a part of our agent's conversation.
 
 
 def hash_blob(content: bytes) -> str:

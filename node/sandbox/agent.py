@@ -4,7 +4,8 @@
 The arguments are the limit in dollars, and the file with the task. The last line of the output says why it gave up.
 It leaves the agent's diagnosis in `$TMPDIR/explanation`, and the cost in `$TMPDIR/cents` if that is certain.
 If it can afford a second turn, it writes `$TMPDIR/usage`. That turn gets the text in `$AGENT_USAGE`, and counts on.
-With `--try` in place of the file, it only asks each model for one tool call: see `try_model`.
+It creates `$TMPDIR/away` if no model could be reached, and `$TMPDIR/truncated` if a server has dropped messages.
+With `--try` in place of the file, it only takes two steps with each model: see `try_model`.
 """
 
 import contextlib
@@ -21,6 +22,8 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
+from functools import partial
+from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -33,9 +36,11 @@ TRIAL_WAIT = (
 )
 COMMAND_SECONDS = 300
 GRACE = 30  # seconds after the end, for an answer that is on its way
+CONNECT_SECONDS = 20  # A firewall may silently drop the connections to a server that is off.
 SHORTEST_KEY = 8  # characters; a shorter one is a placeholder
 EXPLANATION_CHARS = 3_500  # The node cuts a longer file, which would lose the line that names the model.
-TRIAL = "Call the tool `bash` with the command `echo ready`."
+TRIAL = "Call the tool `bash` with the command `echo ready`. After its result, call it with `echo done`."
+FILLER = "The sun is up and the sky is blue. "  # 10 tokens
 HOSTS = {"anthropic": "api.anthropic.com", "openai": "api.openai.com"}
 REMEDIES = {  # by the status of the answer
     401: "check its key",
@@ -47,6 +52,7 @@ URL_REMEDIES = {  # These replace the remedy for 404 if the operator has named a
     "anthropic": "check its name, and that pulls.model_url has no /v1 at its end",
     "openai": "check its name, and the path of pulls.model_url, which usually ends in /v1",
 }
+CONTEXT_REMEDY = "raise the server's context size, for example with OLLAMA_CONTEXT_LENGTH=64000"
 VARIABLES = {
     "LITELLM_LOCAL_MODEL_COST_MAP": "True",  # or else LiteLLM downloads its prices
     "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS": "True",
@@ -54,6 +60,7 @@ VARIABLES = {
     "MSWEA_SILENT_STARTUP": "1",
     "MSWEA_MODEL_RETRY_STOP_AFTER_ATTEMPT": "4",
 }
+_ABOUT_CONTEXT = re.compile(r"(?i)context (?:length|size|window)|max_model_len")
 
 
 class Model(NamedTuple):
@@ -105,18 +112,39 @@ class Meter:
     is_exact: bool = True  # every request was answered, and had a price
     words: str = ""  # the last ones of a model
     command: str = ""  # its last one
+    is_truncated: bool = False  # A server has dropped a part of the conversation.
     # The rest is about the model that works now.
     answers: int = 0
     is_cut_off: bool = False  # its last answer
     is_waiting: bool = False  # for an answer
     failure: Exception | None = None  # of the last request
     wait_until: float = math.inf  # A provider's `retry-after` is not obeyed beyond this time.
+    may_be_billed: bool = False  # The last request, or one of its retries, may have lost an answer.
+    prompt_tokens: int = 0  # of the last answered request; 0 if the server has not counted them
+    new_words: int = 0  # in the output of commands that the present request adds to the last one
+
+    @property
+    def is_away(self) -> bool:
+        """Whether the last request has failed because the model's server is off or overloaded."""
+        error = self.failure if self.is_waiting else None
+        return error is not None and _is_unavailable(error)
+
+    def count_prompt(self, tokens: int) -> None:
+        """Ollama silently drops the oldest messages if its context is full. Only its count of tokens shows that.
+
+        Each new word is at least one token, so 900 new words must add far more than 300 tokens.
+        """
+        before, self.prompt_tokens = self.prompt_tokens, tokens
+        # Some servers send no count, or always the same one.
+        if self.new_words and before and tokens and tokens != before:
+            self.is_truncated |= tokens < before + self.new_words // 3
 
     def count(self, response, model: Model) -> float | None:
         """The dollars for one answer; None: unknown."""
         cost = find_cost(response, model)
         self.dollars += cost or 0.0
         self.is_exact &= cost is not None
+        self.count_prompt(getattr(getattr(response, "usage", None), "prompt_tokens", 0) or 0)
         message = response.choices[0].message
         self.words = (message.content or getattr(message, "refusal", "") or "").strip() or self.words
         self.answers += 1
@@ -147,10 +175,11 @@ def repair(models: list[Model], dollars: float, task: str) -> None:
     began = time.monotonic() - used.seconds
     end, steps = began + SECONDS, used.steps
     author, remedy, problems = "", "", list(used.problems)
+    absences = list[bool]()
     for model in models[len(problems) :]:
         if meter.dollars >= dollars or time.monotonic() >= end:
             break
-        meter.answers = 0
+        meter.answers = meter.prompt_tokens = 0
         agent = build_agent(model, meter, dollars - meter.dollars, end)
         # A fallback model that takes over begins with its own steps.
         agent.n_calls, steps = steps, 0
@@ -164,10 +193,20 @@ def repair(models: list[Model], dollars: float, task: str) -> None:
             _offer_second_turn(usage, dollars, agent.config.step_limit or math.inf)
             return
         problems.append(trouble.found)
+        absences.append(meter.is_away)
         remedy = trouble.remedy
         task += "\nAnother model has begun this task and did not finish. Its changes are still there.\n"
     write_results(meter, author, is_finished=False)
+    # If one model is away and the other one refuses its key, somebody must hear of the key.
+    _write_flag("away", bool(absences) and all(absences))
     sys.exit("; ".join(filter(None, [*problems, remedy])))
+
+
+def _write_flag(name: str, is_set: bool) -> None:
+    path = Path(os.environ["TMPDIR"], name)
+    path.unlink(missing_ok=True)
+    if is_set:
+        path.touch()
 
 
 def _offer_second_turn(usage: _Usage, dollars: float, steps: float) -> None:
@@ -177,32 +216,72 @@ def _offer_second_turn(usage: _Usage, dollars: float, steps: float) -> None:
 
 def try_model(model: Model) -> None:
     """Print a line `ok: …`, or the lines `problem: …` and `remedy: …`. The model's command does not run."""
-    from minisweagent.exceptions import FormatError
-
     meter, end = Meter(), time.monotonic() + SECONDS
     client = build_agent(model, meter, 0, end).model
     began = time.monotonic()
     meter.wait_until = began + TRIAL_WAIT
     try:
-        client.query([{"role": "user", "content": TRIAL}])
-    except FormatError:
-        trouble = explain_answer(model, meter)
+        trouble = _take_two_steps(client, model, meter)
     except KeyboardInterrupt:
         trouble = explain_delay(model, meter, end)
     except Exception as error:
         trouble = explain_failure(model, error)
-    else:
-        sys.stdout.write(f"ok: {model.place} called a tool after {time.monotonic() - began:.1f} s\n")
-        return
     finally:
         signal.alarm(0)
-    sys.stdout.write(f"problem: {trouble.found}\nremedy: {trouble.remedy}\n")
+    if trouble:
+        sys.stdout.write(f"problem: {trouble.found}\nremedy: {trouble.remedy}\n")
+    else:
+        seconds = time.monotonic() - began
+        sys.stdout.write(f"ok: {model.place} called a tool in both steps, within {seconds:.1f} s\n")
+
+
+def _take_two_steps(client, model: Model, meter: Meter) -> Trouble | None:
+    """An operator's own server gets a task of 5,000 tokens, and then a command's output of 1,000 tokens.
+
+    If both do not fit into its context, the server either refuses a request, or drops the task and counts fewer tokens.
+    """
+    task, output = (FILLER * 500, FILLER * 100) if model.url else ("", "")
+    messages = [{"role": "user", "content": f"Ignore this text: {task}\n\n{TRIAL}" if task else TRIAL}]
+    if call := _ask_for_call(client, messages):
+        result = {"output": f"ready\n{output}", "returncode": 0, "exception_info": ""}
+        messages += [call, *client.format_observation_messages(call, [result])]
+    elif model.url:  # The cause may be that the server has cut the description of the tool off.
+        messages += [
+            {"role": "assistant", "content": "OK."},
+            {"role": "user", "content": output + TRIAL},
+        ]
+    else:
+        return explain_answer(model, meter)
+    first_trouble, first_tokens = None if call else explain_answer(model, meter), meter.prompt_tokens
+    has_second_call = _ask_for_call(client, messages) is not None
+    if meter.is_truncated or 0 < meter.prompt_tokens < first_tokens:
+        found = (
+            f"{model.place} has too small a context, so it silently drops the start of a conversation"
+        )
+        return Trouble(found, CONTEXT_REMEDY)
+    if first_trouble or has_second_call:
+        return first_trouble
+    if meter.is_cut_off:
+        return explain_answer(model, meter)
+    found = f"{model.name} called a tool in the first step, but not in the second"
+    return Trouble(found, f"{CONTEXT_REMEDY}, or use another model")
+
+
+def _ask_for_call(client, messages: list[dict]) -> dict | None:
+    """The model's message, or None if it has no valid tool call."""
+    from minisweagent.exceptions import FormatError
+
+    try:
+        return client.query(messages)
+    except FormatError:
+        return None
 
 
 def write_results(meter: Meter, author: str, is_finished: bool) -> None:
     explanation, cents = (Path(os.environ["TMPDIR"], name) for name in ("explanation", "cents"))
     cents.unlink(missing_ok=True)
     cents.with_name("usage").unlink(missing_ok=True)
+    _write_flag("truncated", meter.is_truncated)
     if meter.is_exact:
         cents.write_text(str(math.ceil(round(meter.dollars * 100, 6))))
     text = explanation.read_text(errors="replace").strip() if explanation.is_file() else ""
@@ -282,7 +361,6 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
     access = {
         "api_key": model.api_key or None,
         "api_base": model.url or None,
-        "timeout": SECONDS + 2 * GRACE,  # `limit_time` comes first
         "max_retries": 0,  # OpenAI's client would wait for `retry-after` within the time for an answer.
         # OpenAI refuses the older name for its newer models, and some other servers ignore the newer name.
         "max_tokens" if model.url else "max_completion_tokens": limit_tokens(model),
@@ -291,12 +369,50 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
     client = get_model(model.name, config["model"])
     client._calculate_cost = count_answer  # it gets every answer, also one without a tool call
     client.abort_exceptions = [*client.abort_exceptions, _GiveUp]
+    _adapt_to_server(client, model, meter)
     limit_time(client, model, meter, end)
     _obey_retry_after(client, model, meter, end)
     seconds = max(1, int(end - time.monotonic()))
     limits = {"cost_limit": dollars, "step_limit": 0, "wall_time_limit_seconds": seconds}
     agent = DefaultAgent(client, Bash(**config["environment"]), **config["agent"] | limits)
     return agent
+
+
+def _adapt_to_server(client, model: Model, meter: Meter) -> None:
+    """Send each request in a form that vLLM and OpenRouter accept, and note by how much it has grown."""
+    import httpx
+
+    # `limit_time` ends the wait for an answer before this timeout does.
+    send = partial(client._query, timeout=httpx.Timeout(SECONDS + 2 * GRACE, connect=CONNECT_SECONDS))
+
+    def send_adapted(messages):
+        meter.new_words = _count_new_words(messages)
+        messages = list(map(_restore_reasoning, messages))
+        try:
+            return send(messages)
+        except Exception as error:
+            # vLLM refuses a request if its prompt and the limit on the answer together exceed the context.
+            # The conversation only grows, so the later requests omit that limit, too.
+            if _is_about_context(error) and client.config.model_kwargs.pop("max_tokens", None):
+                return send(messages)
+            raise
+
+    client._query = send_adapted
+
+
+def _count_new_words(messages: list[dict]) -> int:
+    """The words in the command output at the end of a conversation.
+
+    It is 0 after a user's message, because some chat templates then rightly drop the model's earlier reasoning.
+    """
+    outputs = takewhile(lambda message: message["role"] == "tool", reversed(messages))
+    return sum(len(re.findall(r"\w{1,12}", str(each["content"]))) for each in outputs)
+
+
+def _restore_reasoning(message: dict) -> dict:
+    """LiteLLM moves `reasoning_details` out of an answer's message, but OpenRouter wants it back in that place."""
+    details = (message.get("provider_specific_fields") or {}).get("reasoning_details")
+    return {**message, "reasoning_details": details} if details else message
 
 
 def limit_tokens(model: Model) -> int:
@@ -318,15 +434,17 @@ def limit_time(client, model: Model, meter: Meter, end: float) -> None:
         except KeyboardInterrupt:
             if time.monotonic() - began > GRACE:  # the server has recovered, but is slow
                 meter.failure = None
+            meter.may_be_billed = True
             raise
         except Exception as error:
             meter.failure = error
+            meter.may_be_billed |= not _is_refused(error)
             if _is_filtered(error):
                 raise _GiveUp(_explain_refusal(model)) from None
             raise
 
     def query_in_time(messages):
-        meter.is_waiting, meter.failure = True, None
+        meter.is_waiting, meter.failure, meter.may_be_billed = True, None, False
         set_alarm(min(time.monotonic() + float(model.timeout), end + GRACE))
         try:
             return query(messages)
@@ -374,7 +492,7 @@ def _obey_retry_after(client, model: Model, meter: Meter, end: float) -> None:
 
 def _read_retry_after(error: Exception) -> float | None:
     """The seconds that a busy provider asks us to wait, at least one. None means that it does not ask."""
-    status = getattr(error, "status_code", 0) or 0
+    status = _read_status(error)
     if status != 429 and status < 500:
         return None
     headers = getattr(error, "litellm_response_headers", None) or {}
@@ -398,11 +516,12 @@ def run_model(agent, task: str, model: Model, meter: Meter, end: float) -> Troub
     try:
         result = agent.run(task)
     except KeyboardInterrupt:
-        meter.is_exact, result = False, {"exit_status": "TimeExceeded"}
+        meter.is_exact &= meter.is_waiting and not meter.may_be_billed
+        result = {"exit_status": "TimeExceeded"}
     except _GiveUp as stop:  # The provider has answered, so the cost is still known.
         return stop.trouble
     except Exception as error:
-        meter.is_exact = False
+        meter.is_exact &= error is meter.failure and not meter.may_be_billed
         return explain_failure(model, error)
     finally:
         signal.alarm(0)
@@ -453,6 +572,33 @@ def _is_filtered(error: Exception) -> bool:
     return has_code or type(error).__name__ == "ContentPolicyViolationError"
 
 
+def _read_status(error: Exception) -> int:
+    return getattr(error, "status_code", 0) or 0
+
+
+def _find_connection_error(error: Exception) -> BaseException | None:
+    """LiteLLM calls a refused connection an internal error of the server. Only its causes tell them apart."""
+    cause: BaseException | None = error
+    while cause and type(cause).__name__ not in ("ConnectError", "ConnectTimeout"):
+        cause = cause.__context__
+    return cause
+
+
+def _is_unavailable(error: Exception) -> bool:
+    return _read_status(error) == 503 or _find_connection_error(error) is not None
+
+
+def _is_refused(error: Exception) -> bool:
+    """Whether no model has worked on the request. LiteLLM gives every timeout the status 408."""
+    status = _read_status(error)
+    return _is_unavailable(error) or (400 <= status < 500 and status != 408)
+
+
+def _is_about_context(error: Exception) -> bool:
+    is_named = 400 <= _read_status(error) < 500 and _ABOUT_CONTEXT.search(str(error)) is not None
+    return is_named or type(error).__name__ == "ContextWindowExceededError"
+
+
 def _explain_refusal(model: Model) -> Trouble:
     found = f"{model.name} refused the task, or its provider's content filter did"
     return Trouble(found, "fix this error by hand, or try another model")
@@ -461,21 +607,20 @@ def _explain_refusal(model: Model) -> Trouble:
 def explain_failure(model: Model, error: Exception) -> Trouble:
     if isinstance(error, _GiveUp):
         return error.trouble
-    # LiteLLM calls a refused connection an internal error of the server. Only its causes tell them apart.
-    cause: BaseException | None = error
-    while cause:
-        if type(cause).__name__ in ("ConnectError", "ConnectTimeout"):
-            found = f"{model.place} cannot be reached ({str(cause).rpartition('] ')[2]})"
-            remedy = "start its server, or correct pulls.model_url"
-            return Trouble(found, remedy if model.url else "check the network of this machine")
-        cause = cause.__context__
+    if cause := _find_connection_error(error):
+        found = f"{model.place} cannot be reached ({str(cause).rpartition('] ')[2]})"
+        remedy = "start its server, or correct pulls.model_url"
+        return Trouble(found, remedy if model.url else "check the network of this machine")
+    if "LLM Provider NOT provided" in str(error):
+        remedy = f"prepend openai/ for a server with OpenAI's API, as in openai/{model.name}"
+        return Trouble(f"the name {model.name} does not begin with a provider", remedy)
     text = str(error).partition(" You can permanently set")[0]  # that advice does not work here
     text = re.sub(r"litellm\.\w+: |\w+Error: |\w+Exception - ", "", " ".join(text.split()))
-    status = getattr(error, "status_code", 0)
+    status = _read_status(error)
     remedy = REMEDIES.get(status, "")
     if status == 404 and model.url:
         remedy = URL_REMEDIES.get(model.provider, "check its name and pulls.model_url")
-    if type(error).__name__ == "ContextWindowExceededError":
+    if _is_about_context(error):
         remedy = "raise the server's context size, or use another model"
     if len(model.api_key) >= SHORTEST_KEY:  # before the cut leaves a part that the node cannot recognise
         text = text.replace(model.api_key, "[key]")

@@ -116,7 +116,7 @@ class Connection:
             as_project=as_project,
             seconds=seconds,
         )
-        sent = read_answer(line, fix.only)
+        sent, is_our_agent = read_answer(line, fix.only), "AGENT_MODEL_NAME" in self._secrets
         edited = Checked(
             True,
             sent.passed_after,
@@ -126,6 +126,8 @@ class Connection:
             left_out=sent.left_out,
             cents=sent.cents and max(0, sent.cents),
             usage=sent.usage[:MAX_OUTPUT],
+            is_model_away=sent.is_model_away and is_our_agent,
+            is_truncated=sent.is_truncated and is_our_agent,
         )
         return edited, decode_answer(line).rewritten
 

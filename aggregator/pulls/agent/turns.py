@@ -78,6 +78,10 @@ def choose_turn(first: Checked, second: Checked) -> Checked:
     """Return the result of the attempt. Our agent's second turn reports the cost of both turns."""
     if second.cannot_run:  # The engine has not started again.
         return first
+    is_truncated = first.is_truncated or second.is_truncated
+    first, second = (replace(each, is_truncated=is_truncated) for each in (first, second))
+    if second.is_model_away and why_wrong(first):  # The second turn might have corrected the change.
+        first = replace(first, is_model_away=True, gave_up=second.gave_up)
     if _withdraws(second):
         if why_wrong(first):
             return second

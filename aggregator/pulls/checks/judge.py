@@ -10,10 +10,28 @@ from aggregator.text import brief, code_span, join_with_and, plain, truncate, wo
 CANNOT_RUN = "the check cannot run on the unchanged files: "  # begins a reason
 NAME_BYTES = 150  # a reason with three names must fit into a decision
 LAST_CHARS = 300  # of the output of a failed check that are kept
+_TRUNCATED = (
+    ". The model's context is probably too small, because its server dropped a part of the conversation. "
+    "Raise the context size, for example with `OLLAMA_CONTEXT_LENGTH=64000`"
+)
 
 
 def why_wrong(checked: Checked) -> str:
     """Why a fix may not be proposed at all; empty: it may."""
+    why = _find_fault(checked)
+    return why and why + describe_truncation(checked)
+
+
+def describe_giving_up(checked: Checked) -> str:
+    return f"the coding agent gave up: {_quote(checked.gave_up)}"
+
+
+def describe_truncation(checked: Checked) -> str:
+    """The end of a failed attempt's reason. It is empty unless the model's server has dropped messages."""
+    return _TRUNCATED if checked.is_truncated else ""
+
+
+def _find_fault(checked: Checked) -> str:
     if checked.cannot_run:
         return CANNOT_RUN + checked.cannot_run
     if not checked.changes and (checked.check or checked.gave_up or checked.explanation):

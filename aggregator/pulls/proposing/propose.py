@@ -37,7 +37,13 @@ from aggregator.pulls.calls import (
     branch_of,
 )
 from aggregator.pulls.checks.broken_check import advise_check
-from aggregator.pulls.checks.judge import CANNOT_RUN, why_doubt, why_wrong
+from aggregator.pulls.checks.judge import (
+    CANNOT_RUN,
+    describe_giving_up,
+    describe_truncation,
+    why_doubt,
+    why_wrong,
+)
 from aggregator.pulls.comments.approval import ask_approval, hash_change
 from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.comments.shown_diff import WORKFLOW_ROOM
@@ -60,7 +66,7 @@ from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, kinds
-from aggregator.text import brief, code_span, fenced, plain, prose, truncate, word
+from aggregator.text import brief, fenced, plain, prose, truncate, word
 
 MANUAL = MANUAL_LABEL
 NO_FIXER = "no fixer is certain of the cause"
@@ -226,10 +232,10 @@ def why_refused(proposal: Proposal) -> str:
     if not why or checked.cannot_run or proposal.fix.fixer != ENGINE:
         return why
     if checked.gave_up:
-        end = f"the coding agent gave up: {code_span(brief(redact_strictly(checked.gave_up)))}"
-        return f"{end}, and {why}" if checked.changes else end
+        end = describe_giving_up(checked)
+        return f"{end}, and {why}" if checked.changes else end + describe_truncation(checked)
     if checked.explanation and not checked.changes:
-        return "the coding agent declined, and changed nothing"
+        return "the coding agent declined, and changed nothing" + describe_truncation(checked)
     return why
 
 

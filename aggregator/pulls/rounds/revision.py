@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from aggregator.github import Call, Compute, Rejected, Steps, ask
 from aggregator.pulls.calls import PushCommit
+from aggregator.pulls.checks.judge import describe_giving_up, describe_truncation
 from aggregator.pulls.files.attributes import Attributes
 from aggregator.pulls.files.diff import write_diff
 from aggregator.pulls.fix import Change, Checked, Fix
@@ -170,9 +171,9 @@ def why_no_commit(branch: Branch, checked: Checked) -> str:
     """Empty: a change that has passed its check makes a commit."""
     paths = [each.path for each in find_difference(branch, checked)]
     if not paths and checked.gave_up:
-        return f"the coding agent gave up: {code_span(brief(redact_strictly(checked.gave_up)))}"
+        return describe_giving_up(checked) + describe_truncation(checked)
     if not paths:
-        return "the coding agent changed nothing"
+        return "the coding agent changed nothing" + describe_truncation(checked)
     if lost := [path for path in paths if path in (*branch.others, *checked.left_out)]:
         return f"the change would overwrite {_name_files(lost)} on the branch"
     return ""

@@ -160,6 +160,8 @@ class Copy:
             "cents": int(cents) if re.fullmatch(r"[0-9]{1,9}", cents) else None,
             "usage": self.read_note("usage"),
             "left_out": too_large,
+            "is_model_away": (self.root / "tmp/away").exists(),
+            "is_truncated": (self.root / "tmp/truncated").exists(),
         }
         return {"checked": checked, "rewritten": sorted(rewritten)}
 

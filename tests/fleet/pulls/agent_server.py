@@ -8,12 +8,14 @@ import os
 import sys
 from importlib import import_module
 from pathlib import Path
+from types import SimpleNamespace
 
 if __name__ == "__main__":
     sys.path += [os.getcwd(), str(Path(__file__).parents[3])]
     for name in ("agents.default", "environments.local", "models.litellm_model"):
         import_module(f"minisweagent.{name}")
     gc.freeze()
+    import_module("tenacity.nap").time = SimpleNamespace(sleep=lambda _: None)  # Retries need no pause.
 
     from tests.fork_server import become, serve
 

@@ -126,7 +126,7 @@ def test_doctor_tries_the_model_with_the_key_of_the_node(start):
         del node.environment["OPENAI_API_KEY"], node.environment["OPENAI_BASE_URL"]
         (finding,) = node.cli("doctor", "--model")
     assert "called a tool" in finding["found"]
-    assert len(requests) == 1
+    assert len(requests) == 2
 
 
 JWT_STEPS = ("pip install -r requirements.txt", "python -m pytest")

@@ -46,11 +46,12 @@ def reject(status, *headers, kind="rate_limit_error"):
     return "", Reply(status, {"type": "error", "error": error}, headers)
 
 
-def answer_as_openai(finish_reason="tool_calls", cached=0, **message):
-    call = {"name": "bash", "arguments": json.dumps({"command": FINISH})}
-    message = message or {"tool_calls": [{"id": "c", "type": "function", "function": call}]}
+def answer_as_openai(finish_reason="tool_calls", cached=0, command=FINISH, tokens=100_000, **message):
+    call = {"name": "bash", "arguments": json.dumps({"command": command})}
+    if finish_reason == "tool_calls":
+        message["tool_calls"] = [{"id": "c", "type": "function", "function": call}]
     choice = {"index": 0, "finish_reason": finish_reason, "message": {"role": "assistant", **message}}
-    usage = {"prompt_tokens": 100_000, "completion_tokens": 0, "total_tokens": 100_000}
+    usage = {"prompt_tokens": tokens, "completion_tokens": 0, "total_tokens": tokens}
     usage["prompt_tokens_details"] = {"cached_tokens": cached}
     return "", Reply(200, {"model": "local", "choices": [choice], "usage": usage})
 
@@ -158,7 +159,7 @@ def attempt(installed, fork_server_of_agent, tmp_path):
                 server.shutdown()
         files = {
             name: path.read_text() if (path := tmp_path / name).exists() else None
-            for name in ("cents", "explanation", "usage")
+            for name in ("cents", "explanation", "usage", "away", "truncated")
         }
         gave_up = done.stderr.splitlines()[-1] if done.returncode else ""
         findings = read_results(done.stdout)
@@ -185,7 +186,7 @@ def test_second_turn_stays_with_the_fallback_model(attempt):
     models = [(UNKNOWN, ""), (EXAMPLE, "")]
     first = attempt(("", REFUSE), ("", FINISH), models=models)
     second = attempt(("", FINISH), models=models, usage=first.usage)
-    assert second.explanation.endswith(f"; {EXAMPLE}, 2 steps, at least $0.60")
+    assert second.explanation.endswith(f"; {EXAMPLE}, 2 steps, $0.60")
 
 
 def test_attempt_installs_the_agent_itself_if_its_toolbox_is_unusable(tmp_path):
@@ -240,11 +241,11 @@ def test_refusal_without_a_tool_call_is_counted_and_quoted(attempt):
     assert done.explanation.startswith("The bug is in the database.")
 
 
-def test_fallback_has_its_own_price_and_a_failed_request_leaves_the_cost_open(attempt):
+def test_fallback_has_its_own_price_and_a_refused_request_costs_nothing(attempt):
     steps = ("", "echo 0 >$TMPDIR/cents"), ("", REFUSE), ("Done.", FINISH)
     done = attempt(*steps, models=[(EXAMPLE, ""), (UNKNOWN, "1,1")])
-    assert (done.gave_up, done.cents) == ("", None)
-    assert done.explanation.endswith("at least $0.41")
+    assert (done.gave_up, done.cents) == ("", "41")
+    assert done.explanation.endswith("steps, $0.41")
     assert f"\nModel: {EXAMPLE} at 127.0.0.1:" in done.explanation
 
 
@@ -272,6 +273,7 @@ def test_server_that_is_down_is_named_without_its_password(attempt):
         host = f"127.0.0.1:{closed.getsockname()[1]}"
         done = attempt(models=[("openai/local", "")], url=f"http://me:hunter2@{host}/v1")
     assert done.gave_up.startswith(f"openai/local at {host} cannot be reached (Connection refused); ")
+    assert (done.cents, done.away) == ("0", "")
 
 
 def test_answers_that_are_cut_off_name_the_limit(attempt):
@@ -280,14 +282,14 @@ def test_answers_that_are_cut_off_name_the_limit(attempt):
     assert "a limit of 500 tokens; raise pulls.model_tokens" in done.gave_up
 
 
-def test_trial_asks_each_model_once_within_its_own_limit_and_runs_no_command(attempt, tmp_path):
+def test_trial_takes_two_steps_within_its_own_limit_and_runs_no_command(attempt, tmp_path):
     models = [(EXAMPLE, ""), (UNKNOWN, "")]
-    done = attempt(("", "touch ran"), ("", REFUSE), models=models, task="--try", tokens=1_000_000)
+    done = attempt(*[("", "touch ran")] * 2, ("", REFUSE), models=models, task="--try", tokens=1_000_000)
     assert [(each.state, each.mend) for each in done.findings] == [
         ("ok", ""),
         ("problem", "check its key"),
     ]
-    assert [each["max_tokens"] < 1_000_000 for each in done.requests] == [True, False]
+    assert [each["max_tokens"] < 1_000_000 for each in done.requests] == [True, True, False]
     assert not (tmp_path / "ran").exists()
 
 
@@ -334,3 +336,104 @@ def test_advice_about_the_path_of_a_server_fits_its_provider(attempt):
     anthropic, openai = attempt(*steps, models=[(EXAMPLE, ""), (LOCAL, "")], task="--try").findings
     assert "has no /v1" in anthropic.mend
     assert "usually ends in /v1" in openai.mend
+
+
+@pytest.mark.parametrize(
+    ("statuses", "cents", "is_away"),
+    [
+        ([503] * 4, "0", True),
+        ([500, 503, 503, 503], None, True),
+        ([502] * 4, None, False),
+        ([504] * 4, None, False),
+        ([400] * 4, "0", False),
+        ([401], "0", False),
+    ],
+)
+def test_only_a_request_that_may_have_reached_the_model_is_booked(attempt, statuses, cents, is_away):
+    done = attempt(*[reject(each, kind="trouble") for each in statuses], models=[(LOCAL, "")])
+    assert (done.steps, done.cents, done.away is not None) == (len(statuses), cents, is_away)
+
+
+def test_model_that_goes_away_later_costs_only_its_answers(attempt):
+    done = attempt(("", "true"), reject(503, ("retry-after", "3600")))
+    assert (done.cents, done.away) == ("30", "")
+
+
+def test_wrong_key_is_reported_although_the_fallback_is_away(attempt):
+    steps = ("", REFUSE), reject(503, ("retry-after", "3600"))
+    done = attempt(*steps, models=[(EXAMPLE, ""), (LOCAL, "")])
+    assert (done.cents, done.away) == ("0", None)
+
+
+@pytest.mark.parametrize(
+    ("counts", "is_truncated"),
+    [
+        ((2000, 3500, 3100), True),
+        ((2000, 3500, 3600), True),
+        ((2000, 3500, 5000), False),
+        ((2000, 2000, 2000), False),
+        ((2000, 0, 0), False),
+    ],
+)
+def test_count_of_tokens_shows_that_the_server_drops_messages(attempt, counts, is_truncated):
+    commands = ("seq 1000 1900", "seq 2000 2900", FINISH)
+    steps = [
+        answer_as_openai(command=each, tokens=count)
+        for each, count in zip(commands, counts, strict=True)
+    ]
+    done = attempt(*steps, models=[(LOCAL, "")])
+    assert (done.steps, done.gave_up, done.truncated is not None) == (3, "", is_truncated)
+
+
+def test_count_may_fall_after_a_message_of_the_user_or_with_another_model(attempt):
+    steps = [
+        answer_as_openai("stop", content="Hm.", tokens=3000),
+        answer_as_openai(command="ls", tokens=2500),
+    ]
+    done = attempt(*steps, ("", REFUSE), answer_as_openai(tokens=900), models=[(LOCAL, "")] * 2)
+    assert (done.steps, done.truncated) == (4, None)
+
+
+def test_limit_on_the_answer_is_omitted_if_it_exceeds_the_context(attempt):
+    full = reject(400, kind="max_tokens=8192 cannot be greater than max_model_len=4096")
+    done = attempt(full, answer_as_openai(), models=[(LOCAL, "")])
+    assert (done.gave_up, [each.get("max_tokens") for each in done.requests]) == ("", [8192, None])
+    too_long = reject(400, kind="This model's maximum context length is 2048 tokens")
+    done = attempt(too_long, too_long, models=[(LOCAL, "")])
+    assert (done.steps, done.cents) == (2, "0")
+    assert "raise the server's context size" in done.gave_up
+
+
+@pytest.mark.parametrize("name", [LOCAL, "openrouter/vendor/thinker"])
+def test_details_of_the_reasoning_return_in_their_message(attempt, name):
+    details = [{"type": "reasoning.encrypted", "data": "c2lnbmVk"}]
+    first = answer_as_openai(command="ls", reasoning_details=details)
+    done = attempt(first, answer_as_openai(), models=[(name, "")])
+    assert done.requests[1]["messages"][2]["reasoning_details"] == details
+
+
+CALL, WORDS = {}, {"finish_reason": "stop", "content": "Hello."}
+
+
+@pytest.mark.parametrize(
+    ("answers", "counts", "found"),
+    [
+        ((CALL, CALL), (5200, 6300), "called a tool in both steps"),
+        ((CALL, CALL), (10, 10), "called a tool in both steps"),
+        ((CALL, CALL), (4096, 1200), "too small a context"),
+        ((WORDS, CALL), (2048, 1200), "too small a context"),
+        ((WORDS, WORDS), (5200, 6300), "does not answer with tool calls"),
+        ((CALL, WORDS), (5200, 6300), "but not in the second"),
+    ],
+)
+def test_trial_fills_the_context_of_an_own_server(attempt, answers, counts, found):
+    steps = [answer_as_openai(**each, tokens=count) for each, count in zip(answers, counts, strict=True)]
+    done = attempt(*steps, models=[(LOCAL, "")], task="--try")
+    assert found in done.findings[0].found
+    assert 5_000 < len(json.dumps(done.requests[1]["messages"]).split()) < 6_000
+
+
+def test_trial_tells_how_to_complete_a_name_without_a_provider(attempt):
+    names = ["Qwen/Qwen3-32B", "meta-llama/Llama-2-7b-chat-hf"]
+    done = attempt(models=[(name, "") for name in names], task="--try")
+    assert [each.mend.split()[-1] for each in done.findings] == [f"openai/{name}" for name in names]

@@ -10,10 +10,11 @@ from msgspec.structs import replace
 from aggregator.github import Issue, NotSent, ReadSample
 from aggregator.issues.task import FilingTask
 from aggregator.machines.wordings import match_wording
+from aggregator.pulls.agent.absence import is_retry_due, note_absence
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.agent.refusals import add_refusal, read_refusal
 from aggregator.pulls.checks import broken_check
-from aggregator.pulls.checks.judge import CANNOT_RUN
+from aggregator.pulls.checks.judge import CANNOT_RUN, describe_giving_up, why_wrong
 from aggregator.pulls.comments.approval import find_asked, make_proposal
 from aggregator.pulls.comments.requests import read_errors, read_request
 from aggregator.pulls.fix import Fix, hash_blob
@@ -29,6 +30,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, kinds
 from aggregator.state.fixes import BrokenCheck
+from aggregator.state.pull import Absence
 from aggregator.text import truncate
 from node.config import SetupError
 from node.context import Context
@@ -43,6 +45,7 @@ class NoProposal(NamedTuple):
     why: str
     fixer: str = ""  # that has a fix, but cannot check it now
     is_paused: bool = False  # else looking again soon is useless
+    absence: Absence | None = None  # The coding agent could not reach its model.
 
 
 class _Attempt(NamedTuple):
@@ -86,6 +89,8 @@ class Attempts:
             return True
         if record and record.why and record.why == why_reverting(self._shared, fixing.repository, group):
             return True
+        if record and record.absence:
+            return not is_retry_due(record.absence, self._clock.now())
         return budget.has_run_today(self._shared, group, fixing.repository, self._clock.now())
 
     async def make(
@@ -197,16 +202,22 @@ class Attempts:
         if why := broken_check.why_hopeless(known, this, attempt.sample):
             return NoProposal(CANNOT_RUN + why, fix.fixer)
         fix = await self._add_history(attempt, fix)
+        before = shared.read(kinds.PULL, group, repository)
         await run(budget.record_run(shared, group, repository, fixing.cost, now))
         proposal = await self._check(attempt, fix)
         if why := truncate(redact_public(proposal.checked.cannot_run), WHY_BYTES):
             await run(budget.correct_run(shared, group, repository, now, None))
             await run(broken_check.record_check(shared, repository, replace(this, why=why)))
             return NoProposal(CANNOT_RUN + why, fix.fixer)
-        await self._stored.put(attempt.occasion, proposal)
+        is_away = _has_missed_model(proposal)
+        if not is_away:
+            await self._stored.put(attempt.occasion, proposal)
         if fixing.uses_model and (cents := proposal.checked.cents) is not None:
             await run(budget.correct_run(shared, group, repository, now, cents))
         await run(broken_check.record_check(shared, repository, this))
+        if is_away:
+            why = truncate(describe_giving_up(proposal.checked), WHY_BYTES)
+            return NoProposal(why, fix.fixer, is_paused=True, absence=note_absence(before, now))
         await self._show(attempt.task, fix, budget.RAN)
         return proposal
 
@@ -253,6 +264,13 @@ class Attempts:
                         make_proposal, task, fix, checked, files.head, files.checkout, fixing.extra
                     )
         raise NotSent(Reason.STOPPED)
+
+
+def _has_missed_model(proposal: Proposal) -> bool:
+    """A change that the agent made before its model went away is still proposed if it passes the check."""
+    checked = proposal.checked
+    has_new_change = set(checked.changes) != set(proposal.fix.changes)
+    return checked.is_model_away and (not has_new_change or bool(why_wrong(checked)))
 
 
 def _is_outdated(stored: Proposal, files: Files) -> bool:

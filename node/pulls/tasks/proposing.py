@@ -8,13 +8,16 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 
 import structlog
+from msgspec.structs import replace
 
 from aggregator.github import Issue, Rejected, RemoveLabel
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
+from aggregator.pulls.agent.absence import has_lasted_a_day
 from aggregator.pulls.calls import Pulls
+from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing import copilot
 from aggregator.pulls.proposing.bases import find_base
 from aggregator.pulls.proposing.choose import OUTAGE, choose, count_room, due_groups, why_paused
@@ -36,6 +39,7 @@ from aggregator.pulls.rounds.revision import Briefing, read_merged_diff
 from aggregator.pulls.rounds.words import read_words
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
+from aggregator.state.pull import Absence
 from aggregator.text import brief
 from node.clock import run_in_slices
 from node.pulls.tasks.attempts import NoProposal
@@ -161,6 +165,8 @@ class Proposer:
             text = "There is no new draft, because the issue was closed in the meantime."
             await self._drive(answer(self._shared, repository, requests, text, settings))
             self._seen.discard(place)
+            if (record := self._tools.record(*place)) and record.absence:  # This ends the retries.
+                await self._drive(save(group, repository, replace(record, absence=None)))
             return False
         revise = briefing.revise if briefing else None
         made = await self._attempts.make(
@@ -240,7 +246,10 @@ class Proposer:
 
     async def _decline(self, task: FilingTask, made: NoProposal) -> None:
         place, settings = (task.repository, task.group), self._tools.filing
-        if made.is_paused:
+        if made.absence:
+            self._tried.pop(place, None)
+            await self._wait_for_model(task, made.why, made.absence)
+        elif made.is_paused:
             self._tried.pop(place, None)
             await self._hold(task, made.why, made.fixer)
         elif made.fixer:
@@ -248,6 +257,14 @@ class Proposer:
             await self._drive(postpone(task, none, None, settings))
         else:
             await self._drive(leave_to_people(task, made.why, self._tools.record(*place), settings))
+
+    async def _wait_for_model(self, task: FilingTask, why: str, absence: Absence) -> None:
+        """The issue gets no label. It gets a comment only if a person has asked for the fix, or after a day."""
+        none = PullRecord("none", ENGINE, int(task.now), why=why, absence=absence)
+        if task.request or has_lasted_a_day(absence):
+            await self._drive(explain(task, none, self._tools.filing))
+        else:
+            await self._drive(save(task.group, task.repository, none))
 
     async def _hold(self, task: FilingTask, why: str, fixer: str = "") -> None:
         """Record why there is no pull request yet. A person who has asked for one gets a comment."""

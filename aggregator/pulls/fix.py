@@ -146,6 +146,9 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     other_pythons: tuple[
         str, ...
     ] = ()  # The check uses one of these if the machine lacks all `pythons`.
+    read_only: dict[
+        str, str
+    ] = {}  # The sandbox shows each real directory (the value) at a path (the key).
 
 
 class Comparison(msgspec.Struct, frozen=True):

@@ -387,6 +387,11 @@ class Pulls(Struct, frozen=True):
     drafts_per_day: Annotated[
         Number, "Maximum new pull requests per day in each repository, for the whole fleet."
     ] = FILING.draft_limits.day
+    read_only: Annotated[
+        tuple[Text, ...],
+        'Directories that checks and the coding agent may read, such as "/opt/conda/envs/shop". Error text can steer '
+        "the agent to publish their contents.",
+    ] = ()
 
     def allows(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self.repositories)

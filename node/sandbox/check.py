@@ -197,6 +197,13 @@ async def run_checks(
     raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
 
 
+async def run_without_repository(fix: Fix, environment: Mapping[str, str], network: bool) -> str:
+    """Run `fix.edit` in an empty directory. Returns its output without secrets, and raises `SandboxError`."""
+    with tempfile.NamedTemporaryFile() as empty:
+        tarfile.open(empty.name, "w:gz").close()
+        return (await run_checks(fix, Path(empty.name), environment, (), network, LIMITS)).output
+
+
 @asynccontextmanager
 async def _connect(
     fix: Fix,
@@ -211,6 +218,7 @@ async def _connect(
     job = {
         "versions": fix.pythons,
         "other_versions": fix.other_pythons,
+        "read_only": list(fix.read_only),
         "prefers_own_python": fix.fixer != ENGINE,
         "pythons": [f"{prefix}/bin" for prefix in find_pythons()],
         "keywords": [*map(choose_keyword, fix.reported.crashes), *fix.reported.tests],
@@ -223,7 +231,7 @@ async def _connect(
         "forbidden_network": "" if network else os.readlink("/proc/self/ns/net"),
     }
     try:
-        async with open_sandbox(network, limits) as stream:
+        async with open_sandbox(network, limits, fix.read_only) as stream:
             hide_secrets = partial(hide, environment=environment)
             sandbox = Connection(stream, secrets, hide_secrets, limits.seconds, toolbox)
             await sandbox.begin(job, archive)

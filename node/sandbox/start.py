@@ -12,9 +12,10 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
+from types import MappingProxyType
 from typing import NamedTuple
 
 import msgspec
@@ -47,6 +48,7 @@ ETC = (
 LOCAL_TIME = Path("/etc/localtime")
 # systemd gives these user ids to its dynamic users. Each node takes another one.
 FIRST_USER, USERS = 61184, 4336
+_NOTHING: Mapping[str, str] = MappingProxyType({})
 
 
 class SandboxError(Exception):
@@ -67,12 +69,17 @@ LIMITS = Limits()
 
 
 @asynccontextmanager
-async def open_sandbox(network: bool, limits: Limits) -> AsyncGenerator[trio.SocketStream]:
-    """Raises `SandboxError` if there is no sandbox, or if it ends before the node has its answer."""
+async def open_sandbox(
+    network: bool, limits: Limits, read_only: Mapping[str, str] = _NOTHING
+) -> AsyncGenerator[trio.SocketStream]:
+    """Raises `SandboxError` if there is no sandbox, or if it ends before the node has its answer.
+
+    Only bubblewrap obeys `read_only`. The systemd unit gets these directories from a drop-in.
+    """
     try:
         stream = await trio.open_unix_socket(SOCKET)
     except OSError:
-        async with run_bubblewrap(network, limits) as stream:
+        async with run_bubblewrap(network, limits, read_only) as stream:
             yield stream
         return
     async with stream:
@@ -83,13 +90,15 @@ async def open_sandbox(network: bool, limits: Limits) -> AsyncGenerator[trio.Soc
 
 
 @asynccontextmanager
-async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.SocketStream]:
+async def run_bubblewrap(
+    network: bool, limits: Limits, read_only: Mapping[str, str] = _NOTHING
+) -> AsyncGenerator[trio.SocketStream]:
     program = shutil.which("bwrap")
     if program is None:
         raise SandboxError(f"there is no sandbox: {REMEDY}")
     ours, theirs = socket.socketpair()
     stream = trio.SocketStream(trio.socket.from_stdlib_socket(ours))
-    process, init = start(program, network, limits, theirs)
+    process, init = start(program, network, limits, theirs, read_only)
     assert process.stderr
     try:
         yield stream
@@ -149,7 +158,11 @@ def find_pythons() -> list[str]:
 
 
 def start(
-    program: str, network: bool, limits: Limits, connection: socket.socket
+    program: str,
+    network: bool,
+    limits: Limits,
+    connection: socket.socket,
+    read_only: Mapping[str, str] = _NOTHING,
 ) -> tuple[subprocess.Popen[bytes], Init | None]:
     """The process of bubblewrap, and the first process in the sandbox (None: it has none).
 
@@ -161,7 +174,7 @@ def start(
     }
     with connection, open(reader) as facts, contextlib.ExitStack() as opened:
         sources = {name: opened.enter_context(path.open()).fileno() for name, path in files.items()}
-        options = [*list_options(network, limits, sources), "--info-fd", str(writer)]
+        options = [*list_options(network, limits, sources, read_only), "--info-fd", str(writer)]
         try:
             # Without the node's environment, because programs in the sandbox can read that of bubblewrap.
             process = subprocess.Popen(  # noqa: S603
@@ -180,7 +193,9 @@ def start(
     return process, Init(pid, started) if (started := read_start(pid)) else None
 
 
-def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list[str]:
+def list_options(
+    network: bool, limits: Limits, sources: dict[str, int], read_only: Mapping[str, str] = _NOTHING
+) -> list[str]:
     """The view that programs in the sandbox have of the machine."""
     made = ["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"]
     made += [] if network else ["--unshare-net"]
@@ -204,12 +219,25 @@ def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list
     made += ["--proc", "/proc", "--dev", "/dev"]
     made += ["--perms", "1777", "--size", str(limits.disk), "--tmpfs", "/tmp"]  # noqa: S108
     made += ["--perms", "1777", "--size", str(limits.disk // 8), "--tmpfs", "/dev/shm"]  # noqa: S108
+    made += _mount_read_only(read_only)
     for name, source in sources.items():
         made += ["--perms", "0444", "--ro-bind-data", str(source), f"{PROGRAM}/{name}"]
     made += ["--remount-ro", "/dev", "--remount-ro", "/", "--chdir", "/tmp"]  # noqa: S108
     if os.geteuid() == 0:
         return [*made, "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]
     return [*made, "--unshare-user"]
+
+
+def _mount_read_only(directories: Mapping[str, str]) -> list[str]:
+    """A missing directory is left out, so that an absent disk stops only the checks that need it."""
+    made, mounted = list[str](), ["/usr"]
+    for path, real in sorted(directories.items()):
+        if not any(map(Path(path).is_relative_to, mounted)):
+            for parent in reversed(Path(path).parents[:-1]):
+                made += ["--perms", "0755", "--dir", str(parent)]
+            made += ["--ro-bind-try", real, path]
+            mounted.append(path)
+    return made
 
 
 def _keep_library_path() -> list[str]:

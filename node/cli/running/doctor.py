@@ -82,14 +82,20 @@ def find_problems(cli: Cli, offline: bool) -> list[Finding]:
         for warning in loaded.warnings
     ]
     spools: list[str] = []
+    is_foreign = False
     try:
         answer = cli.node.doctor(offline=offline)
         found += [ok("node", f"answers at {cli.node.socket}"), *answer]
         spools = [each.about for each in answer if each.check == "spool"]
     except (Unreachable, Refused) as error:
         found.append(explain(cli, error))
-        if not belongs_to_other_user(cli, error):
+        is_foreign = belongs_to_other_user(cli, error)
+        if not is_foreign:
             found += trio.run(examine_offline, cli, offline)
+    if loaded.config.pulls.read_only and has_node_extra() and not is_foreign:
+        from node.ops.doctor.full import READ_ONLY_CHECK  # slow to import
+
+        found += READ_ONLY_CHECK(loaded, cli.environment)
     found += check_client(cli.environment, cli.places.ingest, running=bool(spools))
     return found + check_client_spool(cli.environment, spools)
 
@@ -163,7 +169,12 @@ def findings_text(found: list[Finding], verbose: bool) -> str:
             about = f" {safe(each.about)}" if each.about else ""
             lines.append(hang(label, f"{each.check}{about}: {safe(each.found)}"))
             if each.mend:
-                lines.append(f"         To fix it: {safe(each.mend)}")
+                # Only the remedy with a drop-in has several lines. Other remedies may quote any text.
+                first, *more = each.mend.split("\n") if each.check == "read_only" else [each.mend]
+                lines += [
+                    f"         To fix it: {safe(first)}",
+                    *(f"{'':11}{safe(line)}" for line in more),
+                ]
     for each in advised:
         lines += [hang("advice   ", f"{each.check}: {safe(each.found)}"), f"{'':9}{safe(each.mend)}"]
     count = sum(each.state == case.PROBLEM for each in found)

@@ -29,7 +29,7 @@ from node.cli.settings.fleet_settings import (
 )
 from node.cli.settings.repository_check import warn_of_obstacles
 from node.cli.tables import literal, safe, table, wrap
-from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
+from node.config import SETTINGS, ConfigError, Loaded, Setting, SetupError, value_of
 from node.config.edit import check, find_place, set_values
 from node.config.extras import require_node_extra
 from node.config.fleet import REPOSITORY, SHARED
@@ -43,6 +43,7 @@ from node.config.load import (
     warn_of_command,
     warn_of_unit,
 )
+from node.config.read_only import list_private_paths, resolve_directories
 from node.config.schema import SENTRY_ADDRESS
 from node.config.values import Secret
 from node.upgrade.settings import explain_retired
@@ -354,6 +355,16 @@ def target(cli: Cli) -> Path:
     return cli.config_path or cli.loaded.path or default
 
 
+def _check_read_only(cli: Cli, listed: Sequence[str]) -> None:
+    private: Sequence[Path] = ()
+    with suppress(ConfigError):  # This command must also be able to repair a broken file.
+        private = list_private_paths(cli.loaded, cli.environment)
+    try:
+        resolve_directories(listed, cli.environment, private)
+    except SetupError as error:
+        raise Usage(str(error)) from None
+
+
 def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ()) -> Answer:
     """Write settings by key into the file, and let a running node read them. None removes a setting.
 
@@ -370,6 +381,8 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
     for setting, entry, value in checked.values():
         if value and setting.key in ("notify.chat", "notify.chats"):
             check_addresses({entry: value} if isinstance(value, str) else value)
+        if value and setting.key == "pulls.read_only":
+            _check_read_only(cli, value)
     path = target(cli)
     other = other_file(cli, path)
     if other and not cli.config_path:

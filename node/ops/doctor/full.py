@@ -4,6 +4,7 @@ from node.ops.doctor import fleet, github
 from node.ops.doctor.checks import COMMON_CHECKS, Checks
 from node.pulls.agent.trial import try_models
 from node.pulls.doctor import check_pulls, examine_sandbox
+from node.pulls.doctor_read_only import check_read_only
 
 CHECKS: Checks = {
     **COMMON_CHECKS,
@@ -19,3 +20,4 @@ CHECKS: Checks = {
     "sandbox": examine_sandbox,
 }
 MODEL_CHECK = try_models  # only with `--model`, because it costs money
+READ_ONLY_CHECK = check_read_only  # The command line runs it, even if a node is running.

@@ -1,13 +1,10 @@
-"""`aggregator doctor --model`: ask each model for one tool call.
+"""`aggregator doctor --model`: take two steps with each model.
 
 The real agent asks from inside the sandbox, so the trial meets the same package index, network and client as a fix.
 """
 
 import re
-import tarfile
-import tempfile
 from collections.abc import Mapping
-from pathlib import Path
 
 from aggregator.pulls.fix import Fix
 from aggregator.text import brief
@@ -17,8 +14,8 @@ from node.config.schema import Pulls
 from node.ops.doctor.case import ok, problem
 from node.pulls.agent.models import find_models
 from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
-from node.sandbox.check import run_checks
-from node.sandbox.start import LIMITS, SandboxError
+from node.sandbox.check import run_without_repository
+from node.sandbox.start import SandboxError
 
 _RESULT = re.compile(r"^(?:ok: (.*)|problem: (.*)\nremedy: ?(.*))$", re.MULTILINE)
 
@@ -47,10 +44,7 @@ async def _run_trial(config: Pulls, environment: Mapping[str, str]) -> str:
     fix = Fix(
         fixer="trial", title="", reason="", edit=(command,), check=(), network=True, toolbox=toolbox
     )
-    with tempfile.TemporaryDirectory() as folder:
-        archive = Path(folder, "empty")
-        tarfile.open(archive, "w:gz").close()
-        return (await run_checks(fix, archive, variables, (), config.network, LIMITS)).output
+    return await run_without_repository(fix, variables, config.network)
 
 
 def read_results(output: str) -> list[Finding]:

@@ -47,6 +47,7 @@ from node.cli.fleet.role import require_full_node
 from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
+from node.config.read_only import list_private_paths
 from node.config.typed import clean_repository
 from node.pulls.categories import OwnCategories
 from node.pulls.cli.draft_text import (
@@ -157,8 +158,16 @@ def open_fixing(cli: Cli, repository: str) -> Generator[Fixing]:
     config, state = cli.loaded.config, cli.places.directory
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder, "repository.tar.gz")
+        private = list_private_paths(cli.loaded, cli.environment)
         yield Fixing(
-            workshop, config.pulls, cli.environment, repository, archive, state, config.filing.variables
+            workshop,
+            config.pulls,
+            cli.environment,
+            repository,
+            archive,
+            state,
+            config.filing.variables,
+            private,
         )
 
 

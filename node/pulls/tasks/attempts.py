@@ -195,7 +195,7 @@ class Attempts:
     async def _run_agent(self, attempt: _Attempt, fix: Fix) -> Proposal | NoProposal:
         shared, fixing, run = self._shared, attempt.fixing, self._issues.performer.run_locally
         group, repository, now = attempt.task.group, attempt.task.repository, self._clock.now()
-        fixing.require_agent()
+        await trio.to_thread.run_sync(fixing.require_agent)
         setup = broken_check.hash_setup(fix, attempt.files.head.sha, self._peer)
         this = BrokenCheck("", hash_settings(fixing.config, repository), setup, int(now))
         known = None if attempt.is_ordered else broken_check.read_broken(shared, repository)

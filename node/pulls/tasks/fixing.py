@@ -1,7 +1,10 @@
 """Find the fix of one error in the files of a repository, and check it. Nothing here talks to GitHub."""
 
+import os
+import re
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -33,10 +36,12 @@ from aggregator.pulls.proposing.propose import NO_FIXER, UNFIT, why_wrong
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from node.config import SetupError
+from node.config.read_only import resolve_directories
 from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
 from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
 from node.pulls.classifier import load_model
+from node.sandbox.hidden_programs import explain_hidden
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
 ReadDate = Callable[[str], Awaitable[float]]  # Unix seconds of the last commit of a path
@@ -93,6 +98,7 @@ class Fixing(NamedTuple):
     archive: Path
     directory: Path | None = None  # of the node's state, which may have a trained classifier
     with_variables: bool = False  # the setting `filing.variables`
+    private: tuple[Path, ...] = ()  # `pulls.read_only` may not list these paths of the node.
 
     @property
     def extra(self) -> tuple[Command, ...]:
@@ -113,6 +119,7 @@ class Fixing(NamedTuple):
         """Raises `SetupError` if a run of the agent would surely fail."""
         if not self.config.network:
             raise SetupError("the coding agent needs the network, and pulls.network is false")
+        self._resolve_read_only()
         if self.uses_model:
             find_models(self.config, self.environment)
 
@@ -210,7 +217,35 @@ class Fixing(NamedTuple):
         if fix.fixer == ENGINE and self.uses_model:
             variables |= agent_variables(find_models(config, environment))
             fix = replace(fix, toolbox=agent_toolbox(environment))
-        return await self.workshop.check(fix, self.archive, variables, self.extra, config.network)
+        fix = replace(fix, read_only=await trio.to_thread.run_sync(self._resolve_read_only))
+        if fix.fixer == ENGINE and _names_own_environment(self.extra, fix.read_only):
+            fix = replace(fix, pythons=(), other_pythons=())
+        checked = await self.workshop.check(fix, self.archive, variables, self.extra, config.network)
+        return await trio.to_thread.run_sync(self._explain_hidden, fix, checked)
+
+    def _resolve_read_only(self) -> dict[str, str]:
+        return resolve_directories(self.config.read_only, self.environment, self.private)
+
+    def _explain_hidden(self, fix: Fix, checked: Checked) -> Checked:
+        """Replace a shell's "not found" if the program exists outside of the sandbox."""
+        explain = partial(
+            explain_hidden,
+            commands=(*self.extra, self.config.engine),
+            read_only=fix.read_only,
+            path=self.environment.get("PATH", os.defpath),
+        )
+        if checked.cannot_run:
+            return replace(checked, cannot_run=explain(checked.output_before) or checked.cannot_run)
+        if checked.gave_up and self.config.engine:
+            return replace(checked, gave_up=explain(checked.gave_up) or checked.gave_up)
+        has_failed = fix.fixer != ENGINE and checked.failed_before and not checked.passed_after
+        return replace(checked, cannot_run=explain(checked.output)) if has_failed else checked
+
+
+def _names_own_environment(check: Iterable[Command], read_only: Iterable[str]) -> bool:
+    """A check such as `/opt/conda/envs/shop/bin/pytest` has chosen its Python, whichever one the project pins."""
+    text = " ".join(word for command in check for word in command)
+    return any(re.search(rf"{re.escape(each)}(?:/\S*)?/bin/", text) for each in read_only)
 
 
 def _add_category(fix: Fix, own: Pattern | None) -> Fix:

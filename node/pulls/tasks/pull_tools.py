@@ -18,6 +18,7 @@ from aggregator.pulls.proposing.choose import make_task
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, kinds
 from node.clock import run_in_slices
+from node.config.read_only import list_private_paths
 from node.config.schema import Pulls
 from node.context import Context
 from node.pulls.tasks.attempts import Attempts
@@ -85,8 +86,16 @@ class PullTools:
     def fixing(self, repository: str) -> Fixing:
         environment, archive = self.settings.environment, self.archive
         variables = self.settings.config.filing.variables
+        private = list_private_paths(self.settings.loaded, environment) if self.config.read_only else ()
         return Fixing(
-            self.workshop, self.config, environment, repository, archive, archive.parent, variables
+            self.workshop,
+            self.config,
+            environment,
+            repository,
+            archive,
+            archive.parent,
+            variables,
+            private,
         )
 
     async def task(self, repository: str, group: str) -> FilingTask | None:

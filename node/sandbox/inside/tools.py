@@ -154,7 +154,8 @@ def activate(root: Path, used: list[str], environment: dict[str, str]) -> dict[s
     """The environment with all that the check has installed. `used`: the PATH of its tests, if that is known."""
     made = [str(each.with_name("bin")) for each in sorted(root.glob("*/*/pyvenv.cfg"))]
     usual = environment["PATH"].split(":")
-    folders = [each for each in used or made if each not in usual]
+    # The directory of the tests' own Python is first in `used`. It may also be at the end of the usual PATH.
+    folders = [each for each in used or made if each not in usual or each in used[:1]]
     folders += [f"{root}/repository/node_modules/.bin", *usual]
     active = {"PATH": ":".join(dict.fromkeys(folders))}
     active["SHELL"] = shutil.which("bash", path=environment["PATH"]) or "/bin/sh"

@@ -25,7 +25,10 @@ BELOW_STACK = re.compile(r'(?m)^((?: +\| )?)  File ".*\n(?:\1    .*\n)*\1(\w.*)'
 
 def save(tests: dict) -> None:
     rows = [[name, *result] for name, result in tests.items()]
-    folders = [os.path.dirname(sys.executable)] if sys.prefix != sys.base_prefix else []
+    is_environment = sys.prefix != sys.base_prefix or os.path.isdir(
+        os.path.join(sys.prefix, "conda-meta")
+    )
+    folders = [os.path.dirname(sys.executable)] if is_environment else []
     with open(os.path.join(RESULTS, f"{time.time():.6f}-{os.getpid()}"), "w", encoding="utf-8") as file:
         json.dump({"tests": rows, "path": [*folders, *os.get_exec_path()], "variables": VARIABLES}, file)
 

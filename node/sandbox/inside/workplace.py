@@ -40,7 +40,19 @@ CHANGED_BYTES = 8 * 1024**2
 
 
 def search_path(job: dict[str, Any]) -> str:
-    return ":".join([f"{sys.base_prefix}/bin:/usr/local/bin:/usr/bin:/bin", *job["pythons"]])
+    """The programs in the operator's directories come last, so that they replace nothing."""
+    listed = (each if each.endswith("/bin") else f"{each}/bin" for each in job.get("read_only", ()))
+    usual = f"{sys.base_prefix}/bin:/usr/local/bin:/usr/bin:/bin"
+    return ":".join([usual, *job["pythons"], *filter(os.path.isdir, listed)])
+
+
+def _link_caches(directories: list[str], cache: str) -> None:
+    """Libraries then find a directory such as `~/.cache/huggingface/hub` in their usual place."""
+    for directory in sorted(directories):
+        if name := directory.partition("/.cache/")[2]:
+            with contextlib.suppress(OSError):  # An earlier copy has made the link.
+                Path(cache, name).parent.mkdir(parents=True, exist_ok=True)
+                Path(cache, name).symlink_to(directory)
 
 
 class Copy:
@@ -75,6 +87,8 @@ class Copy:
         }
         if libraries := os.environ.get("LD_LIBRARY_PATH"):  # The sandbox's Python needs it to start.
             self.environment.setdefault("LD_LIBRARY_PATH", libraries)
+        self.has_read_only = bool(job.get("read_only"))
+        _link_caches(job.get("read_only", []), os.path.join(room, "cache"))
         headers = unpack(self.archive, self.code)
         write_changes(self.code, changes)
         commit_files(self.code, headers.get(job["tag_header"], ""), self.environment)
@@ -116,7 +130,12 @@ class Copy:
         if not as_project:
             return self.environment
         # Without `CI`, some runners wait for changed files for ever.
-        return {"CI": "true"} | provide_python(self.root, self.python, self.environment)
+        variables = {"CI": "true"} | provide_python(self.root, self.python, self.environment)
+        if self.has_read_only:
+            # An existing environment may have installed the operator's own clone, which lacks the change.
+            paths = (self.code, f"{self.code}/src", variables.get("PYTHONPATH"))
+            variables["PYTHONPATH"] = ":".join(filter(None, paths))
+        return variables
 
     def run(self, commands: list[list[str]], as_project: bool) -> dict[str, Any]:
         return {"run": Shell(self.code, self.variables(as_project), self.memory).run(commands)}

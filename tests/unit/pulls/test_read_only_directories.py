@@ -1,0 +1,104 @@
+"""Which directories `pulls.read_only` may list, and what a user learns about a program that the sandbox hides."""
+
+import pytest
+
+from node.config import SetupError, load
+from node.config.load import SYSTEM_STATE
+from node.config.read_only import list_private_paths, resolve_directories
+from node.pulls.doctor_read_only import _write_drop_in
+from node.sandbox.hidden_programs import explain_hidden
+
+
+@pytest.fixture
+def home(tmp_path):
+    (tmp_path / "ann/.ssh").mkdir(parents=True)
+    return tmp_path / "ann"
+
+
+def resolve(home, *listed):
+    variables = {"HOME": str(home), "AGGREGATOR_NODE_DIRECTORY": "/data/node"}
+    return resolve_directories(listed, variables, list_private_paths(load(None, variables), variables))
+
+
+def test_places_of_secrets_are_refused_also_behind_a_link(home):
+    (home / "keys").symlink_to(".ssh")
+    (home / "notes.txt").touch()
+    refused = """
+        / /etc /etc/ssl/private /run/user /var/run /proc/1 /tmp /tmp/ /var /home /home/bob /home/bob/.cache /root
+        ~ ~/ ~/.. ~/envs/.. ~/.config ~/.cache ~/.local ~/.ssh ~/.ssh/old /users/bob/.ssh /users/bob/.ssh/old ~/keys
+        ~/.config/error-aggregator ~/.cache/error-aggregator ~/.local/state /data /data/node /data/node/changes
+        envs/shop ~bob/envs //etc /opt/a:b ~/notes.txt
+    """
+    for text in (*refused.split(), str(home.parent), str(SYSTEM_STATE)):
+        with pytest.raises(SetupError, match=r"pulls\.read_only cannot list .*: \w"):
+            resolve(home, "/opt/conda", text)
+
+
+def test_directory_inside_a_shared_one_is_allowed(home):
+    for text in (
+        "~/.cache/huggingface/hub",
+        "~/.local/bin",
+        "~/.config/tool",
+        "/tmp/env",
+        "/home/bob/my env",
+    ):
+        path = text.replace("~", str(home))
+        assert resolve(home, text) == {path: path}
+    (home / "env").symlink_to("/data/envs/shop")
+    assert resolve(home, "~/env/") == dict.fromkeys(
+        ("/data/envs/shop", f"{home}/env"), "/data/envs/shop"
+    )
+
+
+def test_drop_in_replaces_only_the_inaccessible_paths_that_it_needs():
+    assert _write_drop_in({"/home/ann/my env": "/home/ann/my env"}) == [
+        "[Service]",
+        "ProtectHome=tmpfs",
+        'BindReadOnlyPaths=-"/home/ann/my env"',
+    ]
+    assert _write_drop_in({"/mnt/env": "/mnt/env", "/home/ann/env": "/mnt/env"})[2:] == [
+        "InaccessiblePaths=",
+        "InaccessiblePaths=-/tmp -/var/tmp -/srv -/media",
+        "TemporaryFileSystem=/mnt:ro",
+        "BindReadOnlyPaths=-/mnt/env",
+        "BindReadOnlyPaths=-/mnt/env:/home/ann/env",
+    ]
+
+
+def test_hidden_program_is_named_with_the_directory_that_it_needs(home):
+    local, env, base = home / ".local/bin", home / "env", home / "conda"
+    for file in (base / "bin/python", env / "bin/runner", local / "repair"):
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(f"#!{env}/bin/python\n" if file.name == "runner" else "")
+        file.chmod(0o755)
+    (env / "bin/python").symlink_to(base / "bin/python")
+    for command, output, listed, words in [
+        (f"{local}/repair", f"sh: 1: {local}/repair: not found", [], f"add {local} to"),
+        ("repair -p", "bash: line 1: repair: command not found", [], f"add {local} to"),
+        (
+            "make test",
+            "make: repair: No such file or directory\nmake: *** Error 127",
+            [],
+            f"add {local} to",
+        ),
+        (
+            f". {env}/bin/runner",
+            f"sh: 1: .: cannot open {env}/bin/runner: No such file",
+            [],
+            f"add {env} to",
+        ),
+        ("runner", "cannot run runner: No such file or directory", [env], f"add {base} to"),
+        (
+            "~/env/bin/python",
+            "sh: 1: /tmp/edit/home/env/bin/python: not found",
+            [env],
+            "its absolute path",
+        ),
+        ("absent --all", "sh: 1: absent: not found", [], "absent: not found in the sandbox"),
+        (f"{env}/bin/typo", f"sh: 1: {env}/bin/typo: not found", [], ""),
+        ("make test", f"cat: {local}/repair: No such file or directory", [], ""),
+        ("cat data.csv", "cat: data.csv: No such file or directory", [], ""),
+        ("make test", "sh: 1: repair: not found\nran\n3 tests\n1 failed", [], ""),
+    ]:
+        why = explain_hidden(output, [("sh", "-c", command)], list(map(str, listed)), str(local))
+        assert words in why if words else why == "", (command, why)

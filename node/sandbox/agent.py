@@ -132,12 +132,12 @@ class Meter:
     def count_prompt(self, tokens: int) -> None:
         """Ollama silently drops the oldest messages if its context is full. Only its count of tokens shows that.
 
-        Each new word is at least one token, so 900 new words must add far more than 300 tokens.
+        Each new word is at least one token, so 1,000 new words must add well over 750 tokens.
         """
         before, self.prompt_tokens = self.prompt_tokens, tokens
         # Some servers send no count, or always the same one.
         if self.new_words and before and tokens and tokens != before:
-            self.is_truncated |= tokens < before + self.new_words // 3
+            self.is_truncated |= tokens < before + self.new_words * 3 // 4
 
     def count(self, response, model: Model) -> float | None:
         """The dollars for one answer; None: unknown."""

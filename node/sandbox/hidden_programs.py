@@ -62,9 +62,9 @@ def _explain_programs(programs: Iterable[str], read_only: Iterable[str]) -> str:
         for file in _follow(Path(program)):
             if not any(map(file.is_relative_to, visible)):
                 directory = _choose_directory(file)
-                return f"the sandbox cannot see {file}: add {directory} to pulls.read_only, and run `aggregator doctor`"
+                return f"the sandbox cannot see {file}: add {directory} to pulls.read_only, and run aggregator doctor"
         if not os.path.exists(program):
-            return f"the sandbox cannot see {program}: run `sudo aggregator doctor`"
+            return f"the sandbox cannot see {program}: run sudo aggregator doctor"
     return ""
 
 

@@ -369,7 +369,7 @@ def test_wrong_key_is_reported_although_the_fallback_is_away(attempt):
     ("counts", "is_truncated"),
     [
         ((2000, 3500, 3100), True),
-        ((2000, 3500, 3600), True),
+        ((2000, 3500, 3900), True),
         ((2000, 3500, 5000), False),
         ((2000, 2000, 2000), False),
         ((2000, 0, 0), False),

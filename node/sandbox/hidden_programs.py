@@ -15,7 +15,10 @@ from pathlib import Path
 from aggregator.commands import Command
 from node.sandbox.start import find_pythons
 
-_NOT_FOUND = re.compile(r"not found|No such file|cannot open|can't open|bad interpreter")
+# Under systemd, a hidden directory is not missing, but forbidden.
+_NOT_FOUND = re.compile(
+    r"not found|No such file|Permission denied|cannot open|can't open|bad interpreter"
+)
 # This finds `node` in `sh: 1: node: not found`, `make: node: No such file` and `env: 'node': No such file`.
 _MISSING_NAME = re.compile(
     r"(?:: |cannot run )[^\w/.]?(\w[\w.+-]{0,80})\W?: (?:(?:command )?not found|No such file)"

@@ -78,6 +78,11 @@ def agent_variables(models: Sequence[LanguageModel]) -> dict[str, str]:
 def hash_settings(config: Pulls, repository: str) -> str:
     """It changes with the settings that may repair the agent's check, or turn the agent off."""
     has_agent = bool(config.model or config.engine)
-    return digest(
-        [repr((config.check_of(repository), config.environment, config.network, has_agent))], 8
+    settings = (
+        config.check_of(repository),
+        config.environment,
+        config.network,
+        has_agent,
+        *config.read_only,
     )
+    return digest([repr(settings)], 8)

@@ -62,17 +62,17 @@ async def test_check_that_cannot_run_costs_nothing_and_is_tried_once_for_all_err
     assert ask_doctor(node, check=("tox",)) == []
 
 
-@pytest.mark.parametrize("way", ["setting", "comment"])
+@pytest.mark.parametrize("way", ["check", "read_only", "comment"])
 @pytest.mark.long
 async def test_changed_setting_or_request_tries_the_check_again(node, way):
     node.result = BROKEN
     await node.work(1)
     node.result = CHECKED
-    if way == "setting":
-        node.start(check="tox")
-        await node.work()
-    else:
+    if way == "comment":
         await node.act("comment", body="/fix")
+    else:
+        node.start(**{way: "/opt/tox"})
+        await node.work()
     assert (node.record().state, ask_doctor(node)) == ("draft", [])
 
 

@@ -74,6 +74,8 @@ def test_hidden_program_is_named_with_the_directory_that_it_needs(home):
     (env / "bin/python").symlink_to(base / "bin/python")
     for command, output, listed, words in [
         (f"{local}/repair", f"sh: 1: {local}/repair: not found", [], f"add {local} to"),
+        (f"{local}/repair", f"cannot run {local}/repair: Permission denied", [], f"add {local} to"),
+        (f"{local}/repair", f"cannot run {local}/repair: Permission denied", [local], ""),
         ("repair -p", "bash: line 1: repair: command not found", [], f"add {local} to"),
         (
             "make test",

@@ -46,7 +46,9 @@ def explain_hidden(
             return f"the sandbox has its own home directory: replace {each} with its absolute path"
     names: list[str] = _MISSING_NAME.findall(complaints)
     path = ":".join([*(f"{each}/bin" for each in read_only), path, os.path.expanduser("~/.local/bin")])
-    programs = [each for each in written if each in complaints]
+    programs = [
+        each for each in written if re.search(rf"(?<![\w/]){re.escape(each)}(?![\w/.-])", complaints)
+    ]
     programs += filter(None, (shutil.which(name, path=path) for name in names))
     if why := _explain_programs(programs, read_only):
         return why
@@ -64,8 +66,7 @@ def _explain_programs(programs: Iterable[str], read_only: Iterable[str]) -> str:
     for program in filter(_may_exist, programs):
         for file in _follow(Path(program)):
             if not any(map(file.is_relative_to, visible)):
-                directory = _choose_directory(file)
-                return f"the sandbox cannot see {file}: add {directory} to pulls.read_only, and run aggregator doctor"
+                return f"the sandbox cannot see {file}: {_advise(file)}"
         if not os.path.exists(program):
             return f"the sandbox cannot see {program}: run sudo aggregator doctor"
     return ""
@@ -105,8 +106,16 @@ def _read_interpreter(file: Path) -> str:
     return ""
 
 
-def _choose_directory(file: Path) -> Path:
-    """A program in `envs/shop/bin` needs its whole environment, but a program in `~/.local/bin` is only a link."""
-    prefix = file.parent.parent
-    is_shared = prefix.name == ".local" or prefix.parent == Path("/home") or prefix == Path.home()
-    return prefix if file.parent.name == "bin" and not is_shared else file.parent
+def _advise(file: Path) -> str:
+    """A program in `envs/shop/bin` needs its whole environment, but `~/.local` may not be listed."""
+    directory = file if os.path.isdir(file) else file.parent
+    if directory.name == "bin" and not _is_shared(directory.parent):
+        directory = directory.parent
+    if _is_shared(directory):
+        return "move it into a directory of its own, and add that to pulls.read_only"
+    return f"add {directory} to pulls.read_only, and run aggregator doctor"
+
+
+def _is_shared(directory: Path) -> bool:
+    is_home = directory == Path.home() or directory.parent == Path("/home")
+    return is_home or directory.name in ("", "tmp", ".local")

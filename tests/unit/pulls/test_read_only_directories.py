@@ -67,7 +67,7 @@ def test_drop_in_replaces_only_the_inaccessible_paths_that_it_needs():
 
 def test_hidden_program_is_named_with_the_directory_that_it_needs(home):
     local, env, base = home / ".local/bin", home / "env", home / "conda"
-    for file in (base / "bin/python", env / "bin/runner", local / "repair"):
+    for file in (base / "bin/python", env / "bin/runner", local / "repair", home / ".local/fix.sh"):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(f"#!{env}/bin/python\n" if file.name == "runner" else "")
         file.chmod(0o755)
@@ -76,6 +76,9 @@ def test_hidden_program_is_named_with_the_directory_that_it_needs(home):
         (f"{local}/repair", f"sh: 1: {local}/repair: not found", [], f"add {local} to"),
         (f"{local}/repair", f"cannot run {local}/repair: Permission denied", [], f"add {local} to"),
         (f"{local}/repair", f"cannot run {local}/repair: Permission denied", [local], ""),
+        (f"tool {env}", f"tool: {env}: No such file or directory", [], f"add {env} to"),
+        (f"cd {env}; bin/typo", f"sh: {env}/bin/typo: not found", [], ""),
+        (f"{home}/.local/fix.sh", f"sh: {home}/.local/fix.sh: not found", [], "a directory of its own"),
         ("repair -p", "bash: line 1: repair: command not found", [], f"add {local} to"),
         (
             "make test",

@@ -2,7 +2,7 @@
 
 A signature includes the module and the name of each function, so it changes when a file is split or a caller is
 renamed. The failing line survives that, but so does it when the program gets a further caller. The rule therefore also
-asks that the two stacks line up, call by call. docs/reference/grouping.md says how well it does.
+asks that the two stacks line up, call by call. docs/internals/design.md says how well it does.
 
 Two calls are alike if they have the same function name or the same source line. The outermost calls must be alike,
 and so must the innermost calls. Each call of the shorter stack needs a like call in the longer stack, in the same

@@ -105,9 +105,16 @@ class Cluster:
         self.call("PATCH", f"pods/{name}/status", {"status": status})
 
     def play(self, name, statuses):
-        self.call("POST", "pods", pods.make_pod(name))
+        """Return the id of the pod."""
+        uid = self.call("POST", "pods", pods.make_pod(name)).json()["metadata"]["uid"]
         for status in statuses:
             self.set_status(name, status)
+        return uid
+
+    def announce_eviction(self, name, uid, message):
+        about = {"kind": "Pod", "name": name, "namespace": NAMESPACE, "uid": uid}
+        event = {"involvedObject": about, "reason": "Evicted", "message": message, "count": 1}
+        self.call("POST", "events", {"metadata": {"generateName": name}, **event})
 
     def delete(self, name):
         self.call("DELETE", f"pods/{name}", gracePeriodSeconds=0)
@@ -131,7 +138,7 @@ def start_reader(cluster, folder, invitation, stack):
         process = stack.enter_context(subprocess.Popen(command, env=variables, stderr=file))
     stack.callback(lambda: print(log.read_text()))
     stack.callback(process.terminate)
-    wait_for(lambda: log.read_text().count("in the namespace") == 3)
+    wait_for(lambda: log.read_text().count("in the namespace") == 4)
     return next(each for each in psutil.Process(process.pid).children() if str(folder) in each.cmdline())
 
 
@@ -143,6 +150,18 @@ def expect(machine, expected):
         wait_for(lambda: count() == expected)
     time.sleep(3)  # A kill that is reported twice would arrive now.
     assert count() == expected, count().items() ^ expected.items()
+
+
+def play_evictions(cluster):
+    """Each pod has an event, which the server must select with the rights of the shipped Role."""
+    running = [pods.status(pods.RUNNING)]
+    uid = cluster.play("deleted", running)
+    cluster.announce_eviction("both", cluster.play("both", running), pods.LOW_MEMORY)
+    cluster.set_status("both", pods.stopped_cleanly(pods.LOW_MEMORY))
+    cluster.announce_eviction("refused", cluster.play("refused", []), pods.REFUSED)
+    cluster.delete("deleted")
+    cluster.announce_eviction("deleted", uid, pods.OWN_LIMIT)
+    return {f"main (both) {pods.NO_MEMORY}": 1, f"main (deleted) {pods.NO_DISK}": 1}
 
 
 def play_kills(cluster):
@@ -212,7 +231,7 @@ def main():
         cluster.play("earlier", [pods.status(pods.FIRST)])
         with ExitStack() as running:
             reader = start_reader(cluster, folder, invitation, running)
-            expected = play_kills(cluster)
+            expected = play_evictions(cluster) | play_kills(cluster)
             expect(machine, expected)
             # The reader is frozen, so that it misses a kill while it has no watch.
             reader.suspend()

@@ -12,6 +12,9 @@ UNKNOWN = {"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown"}}
 DEADLINE = "Pod was active on the node longer than the specified deadline"
 LOW_MEMORY = "The node was low on resource: memory. Threshold quantity: 100Mi, available: 81Mi. "
 USING = "Container main was using 9402820Ki, request is 7G, has larger consumption of memory. "
+OWN_LIMIT = "Pod ephemeral local storage usage exceeds the total limit of containers 1Gi. "
+REFUSED = "The node had condition: [MemoryPressure]. "
+SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
 LIVENESS = "Container main failed liveness probe, will be restarted"
 
 MEMORY = "ran out of memory: Kubernetes killed it"
@@ -46,6 +49,11 @@ def failed(state, reason, message, last=None):
 def disrupted(reason):
     conditions = [{"type": "DisruptionTarget", "status": "True", "reason": reason}]
     return status(ended(137, "Error"), phase="Failed", conditions=conditions)
+
+
+def stopped_cleanly(message, reason="TerminationByKubelet", is_true="True"):
+    condition = {"type": "DisruptionTarget", "status": is_true, "reason": reason, "message": message}
+    return status(ended(0, "Completed"), phase="Succeeded", conditions=[condition])
 
 
 def make_pod(name, service="", **status):
@@ -105,27 +113,27 @@ STORIES = {
         [NO_DISK],
     ),
     "quota": (
-        [
-            failed(
-                UNKNOWN,
-                "Evicted",
-                "Pod ephemeral local storage usage exceeds the total limit of containers 1Gi. ",
-            )
-        ],
+        [failed(UNKNOWN, "Evicted", OWN_LIMIT)],
         [NO_DISK],
+    ),
+    "clean": ([stopped_cleanly(LOW_MEMORY)], [NO_MEMORY]),
+    "spared": ([stopped_cleanly(LOW_MEMORY, is_true="False")], []),
+    "clean-shutdown": ([stopped_cleanly(SHUTDOWN)], []),
+    "clean-drain": ([stopped_cleanly("Eviction API: evicting", "EvictionByEvictionAPI")], []),
+    "clean-preemption": (
+        [stopped_cleanly("Pod was preempted by Kubelet to accommodate a critical pod.")],
+        [],
+    ),
+    "punctual": (
+        [status(ended(0, "Completed"), phase="Succeeded", reason="DeadlineExceeded", message=DEADLINE)],
+        [],
     ),
     "crash": ([status(ended(1, "Error")), status(BACKING_OFF, ended(1, "Error"))], []),
     "stopped": ([status(ended(143, "OOMKilled"))], []),
     "drained": ([disrupted("EvictionByEvictionAPI")], []),
     "preempted": ([disrupted("PreemptionByScheduler")], []),
     "shutdown": (
-        [
-            failed(
-                ended(137, "Error"),
-                "Terminated",
-                "Pod was terminated in response to imminent node shutdown.",
-            )
-        ],
+        [failed(ended(137, "Error"), "Terminated", SHUTDOWN)],
         [],
     ),
     "rebooted": ([status(RUNNING, ended(255, "Unknown"), 1)], []),

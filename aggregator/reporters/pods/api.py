@@ -22,6 +22,7 @@ class Resource(NamedTuple):
     name: str
     group: str = ""
     selector: str = ""
+    label: str = ""  # The log uses this word if the name alone is ambiguous.
 
     @property
     def full_name(self) -> str:
@@ -32,6 +33,8 @@ class Resource(NamedTuple):
 PODS = Resource("pods")
 JOBS = Resource("jobs", group="batch")
 EVENTS = Resource("events", selector="reason=Killing")
+# A selector cannot accept two reasons, so these events need their own watch.
+EVICTIONS = Resource("events", selector="reason=Evicted", label="evictions")
 
 
 class NotInPod(Exception):
@@ -109,6 +112,8 @@ class Api:
         context = ssl.create_default_context(cafile=f"{ACCOUNT}/ca.crt")
         # The certificates of many clusters lack extensions that Python demands from version 3.13 on.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        # A company's root may have issued the cluster's authority, and `ca.crt` then lacks that root.
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         root = f"/apis/{resource.group}/v1" if resource.group else "/api/v1"
         connection = HTTPSConnection(self._host, self._port, timeout=seconds, context=context)
         with contextlib.closing(connection):

@@ -3,8 +3,8 @@
 An object shows its kill again with each later change. So the reader remembers the kills of each object for as long as
 that object exists. It stores nothing on disk: the kills in its first list are remembered without a report.
 
-The reader exits with 1 if it may not list pods at its start. Otherwise it reports what it can read, and keeps trying
-the rest, as it does while the API server is down.
+The reader exits with 1 if it may not list pods at its start, or has not listed them after five minutes. Otherwise it
+reports what it can read, and keeps trying the rest, as it does while the API server is down.
 """
 
 import copy
@@ -20,17 +20,31 @@ from aggregator.client.client import Client
 from aggregator.client.deployment.announcement import EXEC_VARIABLE
 from aggregator.reporters.follow.journal_tail import warn
 from aggregator.reporters.pods import kills
-from aggregator.reporters.pods.api import EVENTS, JOBS, PODS, Api, NotInPod, Object, Refused, Resource
-from aggregator.reporters.pods.kills import Kill
+from aggregator.reporters.pods.api import (
+    EVENTS,
+    EVICTIONS,
+    JOBS,
+    PODS,
+    Api,
+    NotInPod,
+    Object,
+    Refused,
+    Resource,
+)
+from aggregator.reporters.pods.kills import Kill, PodSummary, Program
+from aggregator.reporters.pods.recent import RecentPods
 
 FIRST_PAUSE, LONGEST_PAUSE = 0.5, 8.0  # seconds between two requests
 FLUSH_SECONDS = 5.0
+FIRST_LIST_SECONDS = 300
+UNKNOWN_SERVICE = "unknown-pod"  # The reader has an event, but has never seen its pod.
 KEPT_KILLS = 64  # A container in a crash loop adds a kill to its pod with each restart.
 
 _FINDERS: dict[Resource, Callable[[Object], Iterable[Kill]]] = {
     PODS: kills.find_pod_kills,
     JOBS: kills.find_job_kills,
     EVENTS: kills.find_event_kills,
+    EVICTIONS: kills.find_event_evictions,
 }
 
 
@@ -43,15 +57,21 @@ def follow_pods(client: Client, is_stopped: Callable[[], bool]) -> int:
         return 1
     # An `exec` around this process must not take the release of a pod for the release of its command.
     os.environ.pop(EXEC_VARIABLE, None)
-    reporter = _Reporter(client, api)
-    watchers = [_Watcher(api, resource, reporter.report) for resource in _FINDERS]
-    threads = [threading.Thread(target=each.run, daemon=True) for each in watchers]
+    recent = RecentPods()
+    reporter = _Reporter(client, api, recent)
+    watchers = {resource: _Watcher(api, resource, reporter.report, recent) for resource in _FINDERS}
+    threads = [threading.Thread(target=each.run, daemon=True) for each in watchers.values()]
+    deadline = time.monotonic() + FIRST_LIST_SECONDS
     for thread in threads:
         thread.start()
     while not is_stopped():
         time.sleep(FIRST_PAUSE)
         if not all(thread.is_alive() for thread in threads):
             warn("cannot go on without the list of pods")
+            return 1
+        if not watchers[PODS].has_listed and time.monotonic() > deadline:
+            cause = watchers[PODS].problem or "the API server has not sent the whole list"
+            warn(f"cannot go on without the list of pods, which has failed for five minutes: {cause}")
             return 1
     return 0
 
@@ -60,13 +80,18 @@ class _Watcher:
     """Lists one resource, and then watches it. It lists again only if the server has forgotten the position."""
 
     def __init__(
-        self, api: Api, resource: Resource, report: Callable[[Resource, Object, Kill], None]
+        self,
+        api: Api,
+        resource: Resource,
+        report: Callable[[Resource, Object, Kill], None],
+        recent: RecentPods,
     ) -> None:
-        self._api, self._resource, self._report = api, resource, report
+        self._api, self._resource, self._report, self._recent = api, resource, report, recent
+        self._label = resource.label or resource.name
         self._counts: dict[str, dict[str, int]] = {}  # by the id of an object, and the key of a kill
         self._version = ""
-        self._has_listed = False
-        self._problem = ""  # The user has been told of this problem.
+        self.has_listed = False
+        self.problem = ""  # The user has been told of this problem.
 
     def run(self) -> None:
         """Return only if the pods have never been readable for lack of rights. A running reader would look healthy."""
@@ -77,15 +102,15 @@ class _Watcher:
                 pause, last_status = FIRST_PAUSE, None
             except (OSError, HTTPException, ValueError) as error:
                 status = error.status if isinstance(error, Refused) else None
-                pause = min(2 * pause, LONGEST_PAUSE) if self._problem else FIRST_PAUSE
+                pause = min(2 * pause, LONGEST_PAUSE) if self.problem else FIRST_PAUSE
                 self._version = "" if status else self._version
                 # A server that is starting refuses all accounts for a moment.
-                may_pass = status == HTTPStatus.FORBIDDEN and self._has_listed and status != last_status
+                may_pass = status == HTTPStatus.FORBIDDEN and self.has_listed and status != last_status
                 if may_pass:
                     pause = LONGEST_PAUSE / 2
                 elif status != HTTPStatus.GONE:
                     self._warn(str(error) or type(error).__name__)
-                if status == HTTPStatus.FORBIDDEN and self._resource == PODS and not self._has_listed:
+                if status == HTTPStatus.FORBIDDEN and self._resource == PODS and not self.has_listed:
                     time.sleep(FIRST_PAUSE)  # The other watchers may also have rights to name.
                     return
                 last_status = status
@@ -113,11 +138,13 @@ class _Watcher:
                 self._take(item)
         for uid in gone:
             del self._counts[uid]
-        if not self._has_listed:
-            warn(f"following {self._resource.name} in the namespace {self._api.namespace}")
-        self._version, self._has_listed = version, True
+        if not self.has_listed:
+            warn(f"following {self._label} in the namespace {self._api.namespace}")
+        self._version, self.has_listed = version, True
 
     def _take(self, item: Object) -> None:
+        if self._resource == PODS:
+            self._remember_pod(item)
         for kill in _FINDERS[self._resource](item):
             counts = self._counts.setdefault(item["metadata"]["uid"], {})
             if kill.key not in counts and kill.times > 1 and kills.is_recreated(item):
@@ -125,52 +152,81 @@ class _Watcher:
             added = kill.times - counts.get(kill.key, 0)
             if added <= 0:
                 continue
-            if self._has_listed:
+            if self.has_listed:
                 self._report(self._resource, item, kill._replace(times=added))
+            elif kill.key == kills.EVICTED:
+                # The previous reader may have reported the event, and the pod's status is still to come.
+                self._recent.add_eviction(_read_pod_id(item))
             counts[kill.key] = kill.times
             for key in list(islice(counts, max(0, len(counts) - KEPT_KILLS))):
                 del counts[key]
 
+    def _remember_pod(self, pod: Object) -> None:
+        self._recent.remember(pod)
+        # The reason `DeadlineExceeded` may later replace `Evicted`, and the status then looks like a real kill.
+        if "activeDeadlineSeconds" in kills.read_object(pod, "spec") and kills.has_finished_in_time(pod):
+            self._counts.setdefault(pod["metadata"]["uid"], {})[kills.DEADLINE] = 1
+
     def _warn(self, problem: str) -> None:
-        if problem != self._problem:
-            warn(f"cannot follow {self._resource.name}: {problem}")
-        self._problem = problem
+        if problem != self.problem:
+            warn(f"cannot follow {self._label}: {problem}")
+        self.problem = problem
 
     def _note_success(self) -> None:
-        if self._problem:
-            warn(f"following {self._resource.name} again")
-        self._problem = ""
+        if self.problem:
+            warn(f"following {self._label} again")
+        self.problem = ""
+
+
+def _read_pod_id(item: Object) -> str:
+    """`item` is a pod, or an event about a pod."""
+    about = item.get("involvedObject") or item["metadata"]
+    return about.get("uid") or about["name"]
 
 
 class _Reporter:
-    def __init__(self, client: Client, api: Api) -> None:
-        self._client, self._api = client, api
+    def __init__(self, client: Client, api: Api, recent: RecentPods) -> None:
+        self._client, self._api, self._recent = client, api, recent
         self._lock = threading.Lock()  # Each report has its own settings.
 
     def report(self, resource: Resource, item: Object, kill: Kill) -> None:
-        name, host, pod = item["metadata"]["name"], "", item
-        if resource == JOBS:
-            pod = kills.read_object(item, "spec", "template")
-        elif resource == EVENTS:
-            name, host = (
-                item["involvedObject"]["name"],
-                kills.read_object(item, "source").get("host", ""),
-            )
-            pod = self._api.get(PODS, name) or {}
-        host = kills.read_object(pod, "spec").get("nodeName") or host
-        program = kills.describe_program(pod, kill.container)
+        name = item["metadata"]["name"]
+        if resource == PODS:
+            pod = kills.summarize_pod(item)
+        elif resource == JOBS:
+            pod = kills.summarize_pod(kills.read_object(item, "spec", "template"))
+        else:
+            name, pod = item["involvedObject"]["name"], self._find_pod(item)
+        # An event does not say whether its pod had started, and a pod that never ran is no error.
+        if resource == EVICTIONS and not (pod.may_have_run or kills.shows_usage(kill)):
+            return
+        if kill.key == kills.EVICTED and not self._recent.add_eviction(_read_pod_id(item)):
+            return
+        host = kills.read_object(item, "source").get("host") or pod.host
+        unknown = Program(kill.container, kill.container or UNKNOWN_SERVICE, "", "", "")
+        program = pod.programs.get(kill.container, unknown)
         tags = {
             "job" if resource == JOBS else "pod": name,
             "namespace": self._api.namespace,
             "container": program.container,
-            "memory_limit": program.memory_limit if pod else "",
+            "memory_limit": program.memory_limit,
             "machine": host,  # An issue shows the tags, but counts the kill for the reader's node.
         }
         self._send(program, kill, {name: text for name, text in tags.items() if text}, host)
 
-    def _send(self, program: kills.Program, kill: Kill, tags: dict[str, str], host: str) -> None:
+    def _find_pod(self, event: Object) -> PodSummary:
+        uid = _read_pod_id(event)
+        if summary := self._recent.find(uid):
+            return summary
+        pod = self._api.get(PODS, event["involvedObject"]["name"]) or {}
+        if kills.read_object(pod, "metadata").get("uid") != uid:
+            # A StatefulSet gives the name to a new pod, which has the same service but its own status.
+            pod.pop("status", None)
+        return kills.summarize_pod(pod)
+
+    def _send(self, program: Program, kill: Kill, tags: dict[str, str], host: str) -> None:
         client, service = self._client, program.service
-        subject = service if service == program.container else f"{program.container} ({service})"
+        subject = service if program.container in ("", service) else f"{program.container} ({service})"
         with self._lock:
             settings = copy.copy(client.settings)
             settings.release, settings.environment = program.release, program.environment

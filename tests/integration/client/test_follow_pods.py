@@ -1,5 +1,8 @@
 """`follow --pods` against scripted answers. `make compatibility-kubernetes` uses a real API server."""
 
+import datetime
+import ipaddress
+import itertools
 import json
 import ssl
 import subprocess
@@ -7,12 +10,16 @@ import sys
 import threading
 from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
-from aggregator.reporters.pods import reader
-from aggregator.reporters.pods.api import EVENTS, PODS
+from aggregator.reporters.pods import api, reader, recent
+from aggregator.reporters.pods.api import EVENTS, EVICTIONS, PODS
 from tests import forked
 from tests.integration.client.pod_reader import make_account, make_command
 from tests.integration.fake_node import FakeNode
@@ -38,6 +45,15 @@ def probe(count, created=pods.STARTED):
     return stored({"metadata": {"name": "event", "creationTimestamp": created}, **fields})
 
 
+def evicting(name, message=pods.LOW_MEMORY):
+    about = {"involvedObject": {"name": name, "uid": name}, "source": {"host": "gpu-7"}}
+    return stored({"metadata": {"name": f"{name} {message}"}, "message": message, **about})
+
+
+def mill(status, name="mill-a"):
+    return stored(pods.make_pod(name, "mill", **status))
+
+
 def page(*items, **metadata):
     return {"metadata": {"resourceVersion": "7", **metadata}, "items": items}
 
@@ -49,11 +65,11 @@ def changed(item, change="MODIFIED"):
 class Server(ThreadingHTTPServer):
     """Each request takes the next answer of its script: a status, or lines. A request without one waits."""
 
-    def __init__(self, account, scripts):
+    def __init__(self, certificate, scripts):
         super().__init__(("127.0.0.1", 0), Handler)
         self.scripts, self.has_ended = scripts, threading.Event()
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(account / "ca.crt")
+        context.load_cert_chain(certificate)
         self.socket = context.wrap_socket(self.socket, server_side=True)
 
 
@@ -62,7 +78,10 @@ class Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = parse_qs(url.query)
         kind = "watch" if "watch" in query else "next" if "continue" in query else "read"
-        script = self.server.scripts.get(f"{kind} {url.path.partition('/namespaces/work/')[2]}")
+        name = url.path.partition("/namespaces/work/")[2]
+        if query.get("fieldSelector") == ["reason=Evicted"]:
+            name = "evictions"
+        script = self.server.scripts.get(f"{kind} {name}")
         if not script or self.headers["Authorization"] != "Bearer secret":
             self.server.has_ended.wait()
             return
@@ -79,7 +98,7 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def start_reader(tmp_path):
     def start(scripts, **variables):
-        server = stack.enter_context(Server(tmp_path, scripts))
+        server = stack.enter_context(Server(tmp_path / "ca.crt", scripts))
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         stack.callback(server.shutdown)
         stack.callback(server.has_ended.set)
@@ -112,12 +131,15 @@ def test_reader_reports_each_new_kill_once_with_its_pod(tmp_path, start_reader):
         "read pods/mill-a": [[first]],
         "read events": [[page(probe(3))]],
         "watch events": [[changed(probe(5))]],
+        "read evictions": [[page()]],
+        "watch evictions": [[changed(evicting("gone", pods.OWN_LIMIT))]],
+        "read pods/gone": [404],
         "read jobs": [[page()]],
         "watch jobs": [[changed(job), changed(job)]],
     }
     with FakeNode(tmp_path / "ingest.sock") as node:
         process = start_reader(scripts, AGGREGATOR_RELEASE="reader", AGGREGATOR_ENVIRONMENT="reader")
-        node.wait_records(4)
+        node.wait_records(5)
         process.terminate()
         assert "cannot" not in process.communicate(timeout=SECONDS)[1]
     assert process.returncode == 0
@@ -151,8 +173,9 @@ def test_reader_reports_each_new_kill_once_with_its_pod(tmp_path, start_reader):
             "gpu-7",
             "mill-a",
         ),
+        (f"unknown-pod {pods.NO_DISK}", "high", 1, None, None, "gpu-7", "gone"),
     ]
-    tags = [each["context"]["tags"] for each in node.records]
+    tags = [each["context"]["tags"] for each in node.records if each["service"] == "mill"]
     assert {(each["machine"], each["memory_limit"]) for each in tags} == {("gpu-7", "2Gi")}
     assert "sourdough" not in str(node.records)
 
@@ -204,7 +227,7 @@ def follow(resource, *changes):
     """Return the watcher, and the count of each report."""
     counts = []
     watcher = reader._Watcher(
-        ScriptedApi(*changes), resource, lambda *each: counts.append(each[2].times)
+        ScriptedApi(*changes), resource, lambda *each: counts.append(each[2].times), recent.RecentPods()
     )
     watcher.follow()
     return watcher, counts
@@ -218,6 +241,135 @@ def test_watcher_forgets_deleted_pods_and_the_oldest_kills_of_a_crash_loop():
     assert [len(each) for each in watcher._counts.values()] == [reader.KEPT_KILLS]
 
 
+def test_only_the_most_recently_changed_pods_are_remembered(monkeypatch):
+    monkeypatch.setattr(recent, "KEPT_PODS", 2)
+    known = recent.RecentPods()
+    for name in "abac":
+        known.remember(killed(name))
+    assert [name for name in "abc" if known.find(name)] == ["a", "c"]
+
+
 def test_event_that_has_expired_does_not_count_its_old_repetitions_again():
     recreated = probe(4, created="2027-01-04T11:00:00Z")
     assert follow(EVENTS, ("ADDED", probe(3)), ("DELETED", probe(3)), ("ADDED", recreated))[1] == [3, 1]
+
+
+def read_in_order(changes, listed=(), stored_pod=None):
+    """Return the service of each report. `listed` is in the first lists, and `get` returns `stored_pod`."""
+    services, known = [], recent.RecentPods()
+    server = ScriptedApi()
+    server.get = lambda *_: stored_pod
+    reporter = reader._Reporter(None, server, known)
+    reporter._send = lambda program, *_: services.append(program.service)
+    watchers = {
+        each: reader._Watcher(server, each, reporter.report, known) for each in (PODS, EVICTIONS)
+    }
+
+    def resource_of(item):
+        return EVICTIONS if "involvedObject" in item else PODS
+
+    server.list_pages = lambda resource: [
+        page(*(each for each in listed if resource_of(each) == resource))
+    ]
+    for watcher in watchers.values():
+        watcher.follow()
+    for item in changes:
+        server.changes = [("MODIFIED", item)]
+        watchers[resource_of(item)].follow()
+    return services
+
+
+RUNNING, PULLING = mill(pods.status(pods.RUNNING)), mill(pods.status(pods.PULLING))
+CLEAN = mill(pods.stopped_cleanly(pods.LOW_MEMORY))
+FAILED = mill(pods.failed(pods.ended(137, "Error"), "Evicted", pods.LOW_MEMORY))
+EVENT, REPEATED = evicting("mill-a"), evicting("mill-a", pods.LOW_MEMORY + pods.USING)
+
+
+def test_eviction_counts_once_in_every_order_and_even_if_its_pod_is_deleted():
+    for length in (1, 2, 3, 4):
+        for changes in itertools.permutations([EVENT, REPEATED, CLEAN, FAILED], length):
+            assert read_in_order(changes, [RUNNING]) == ["mill"]
+    assert read_in_order([EVENT, mill(FAILED["status"], "mill-b")], [RUNNING]) == ["mill"] * 2
+
+
+def test_restarted_reader_does_not_count_the_other_half_of_an_eviction():
+    assert read_in_order([CLEAN], [RUNNING, EVENT]) == read_in_order([EVENT], [CLEAN]) == []
+
+
+def test_event_about_a_pod_that_never_ran_is_no_kill():
+    assert read_in_order([EVENT], [PULLING]) == read_in_order([EVENT], stored_pod=PULLING) == []
+    assert read_in_order([EVENT], [mill({"phase": "Pending"})]) == []
+    for message in (pods.REFUSED, "Evicted pod: Underutilized"):
+        assert read_in_order([evicting("mill-a", message)], [RUNNING]) == []
+
+
+def test_new_pod_of_the_same_name_gives_an_eviction_only_its_service():
+    successor = mill(pods.status(pods.PULLING))
+    successor["metadata"]["uid"] = "second"
+    assert read_in_order([EVENT], stored_pod=successor) == ["mill"]
+
+
+@pytest.mark.parametrize(("earlier", "count"), [({"phase": "Failed"}, 0), ({"phase": "Running"}, 1)])
+def test_pod_that_was_seen_to_end_in_time_never_reaches_its_deadline(earlier, count):
+    def limit(**fields):
+        pod = mill(pods.status(pods.ended(137, "Error"), startTime=pods.STARTED, **fields))
+        pod["spec"] |= {"restartPolicy": "OnFailure", "activeDeadlineSeconds": 7200}
+        return pod
+
+    assert (
+        len(read_in_order([limit(phase="Failed", reason="DeadlineExceeded")], [limit(**earlier)]))
+        == count
+    )
+
+
+@pytest.mark.parametrize("has_listed", [False, True])
+def test_reader_exits_with_the_cause_only_if_it_has_never_listed_pods(monkeypatch, capfd, has_listed):
+    """Each turn of the reader's loop takes a minute on an imitated clock."""
+    minutes = []
+    clock = SimpleNamespace(sleep=minutes.append, monotonic=lambda: 60 * len(minutes))
+    watcher = SimpleNamespace(run=None, has_listed=has_listed, problem="certificate verify failed")
+    thread = SimpleNamespace(start=lambda: None, is_alive=lambda: True)
+    monkeypatch.setattr(reader, "time", clock)
+    monkeypatch.setattr(reader, "Api", ScriptedApi)
+    monkeypatch.setattr(reader, "_Watcher", lambda *_: watcher)
+    monkeypatch.setattr(
+        reader, "threading", SimpleNamespace(Thread=lambda **_: thread, Lock=threading.Lock)
+    )
+    status = reader.follow_pods(None, is_stopped=lambda: len(minutes) == 20)
+    assert (status, len(minutes)) == ((0, 20) if has_listed else (1, 6))
+    assert ("five minutes: certificate verify failed" in capfd.readouterr().err) != has_listed
+
+
+def issue_certificate(common_name, extension, issuer=None):
+    """Without an issuer, the certificate signs itself."""
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.datetime.now(datetime.UTC)
+    name, day = x509.Name.from_rfc4514_string(f"CN={common_name}"), datetime.timedelta(1)
+    signer = issuer or SimpleNamespace(name=name, key=key)
+    builder = x509.CertificateBuilder(signer.name, name, key.public_key(), 1, now - day, now + day)
+    signed = builder.add_extension(extension, critical=False).sign(signer.key, hashes.SHA256())
+    pem = serialization.Encoding.PEM
+    secret = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    return SimpleNamespace(name=name, key=key, pem=signed.public_bytes(pem), secret=secret)
+
+
+def test_intermediate_authority_is_accepted_but_its_sibling_is_not(tmp_path, monkeypatch):
+    is_authority = x509.BasicConstraints(ca=True, path_length=None)
+    root = issue_certificate("company", is_authority)
+    cluster, sibling = (issue_certificate(name, is_authority, root) for name in ("cluster", "sibling"))
+    address = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
+    own = issue_certificate("server", address, cluster)
+    (tmp_path / "server.pem").write_bytes(own.pem + own.secret)
+    (tmp_path / "namespace").write_text("work")
+    (tmp_path / "token").write_text("secret")
+    with Server(tmp_path / "server.pem", {"read pods": [[page()]]}) as server, ExitStack() as stack:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        stack.callback(server.shutdown)
+        stack.callback(server.has_ended.set)
+        monkeypatch.setattr(api, "ACCOUNT", str(tmp_path))
+        monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+        monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.server_port))
+        (tmp_path / "ca.crt").write_bytes(sibling.pem)
+        with pytest.raises(ssl.SSLCertVerificationError):
+            list(api.Api().list_pages(PODS))
+        (tmp_path / "ca.crt").write_bytes(cluster.pem)
+        assert len(list(api.Api().list_pages(PODS))) == 1

@@ -44,6 +44,45 @@ def test_only_an_event_about_a_probe_is_a_kill(message, found):
     ] == found
 
 
+DONE, CRASHED = pods.ended(0, "Completed"), pods.ended(1, "Error")  # Both have run for 3,601 seconds.
+LATE = pods.ended(0, "Completed", run=59)
+DISRUPTED = {"conditions": [{"type": "DisruptionTarget", "status": "True", "message": pods.SHUTDOWN}]}
+
+
+@pytest.mark.parametrize(
+    ("policy", "states", "fields", "is_killed"),
+    [
+        ("Never", {"main": DONE}, {"phase": "Succeeded"}, False),
+        ("OnFailure", {"main": DONE}, {"phase": "Succeeded"}, False),
+        ("Never", {"main": CRASHED}, {}, False),
+        ("Never", {"init": CRASHED, "main": pods.UNKNOWN}, {}, False),
+        ("Never", {"sidecar": LATE, "main": CRASHED}, {}, False),
+        ("Always", {"main": CRASHED}, DISRUPTED, False),
+        ("Never", {"main": LATE}, {}, True),
+        ("Never", {"main": DONE, "second": LATE}, {}, True),
+        ("Never", {"main": CRASHED, "second": pods.RUNNING}, {}, True),
+        ("Never", {"init": DONE, "main": pods.PULLING}, {}, True),
+        ("Never", {"init": DONE, "main": pods.UNKNOWN}, {}, True),
+        ("Never", {"sidecar": CRASHED, "main": pods.PULLING}, {}, True),
+        ("OnFailure", {"main": CRASHED}, {}, True),
+        ("OnFailure", {"init": CRASHED, "main": pods.UNKNOWN}, {}, True),
+        ("Always", {"main": DONE}, {}, True),
+    ],
+)
+def test_deadline_is_a_kill_only_if_the_pod_had_not_finished_before(policy, states, fields, is_killed):
+    status = {"phase": "Failed", "reason": "DeadlineExceeded", "startTime": pods.STARTED, **fields}
+    for name, state in states.items():
+        field = "initContainerStatuses" if name in ("init", "sidecar") else "containerStatuses"
+        status.setdefault(field, []).append({"name": name, "state": state})
+    pod = pods.make_pod("mill", **status)
+    pod["spec"] |= {
+        "restartPolicy": policy,
+        "activeDeadlineSeconds": 3659,
+        "initContainers": [{"name": "init"}, {"name": "sidecar", "restartPolicy": "Always"}],
+    }
+    assert bool(list(kills.find_pod_kills(pod))) == is_killed
+
+
 def test_job_is_killed_only_by_its_deadline():
     def find_keys(reason, status="True"):
         conditions = [
@@ -57,9 +96,8 @@ def test_job_is_killed_only_by_its_deadline():
 
 def describe(variables=(), labels=None, name="main"):
     containers = [{"name": "proxy"}, {"name": "main", "env": list(variables)}]
-    return kills.describe_program(
-        {"metadata": {"labels": labels}, "spec": {"containers": containers}}, name
-    )
+    pod = {"metadata": {"labels": labels}, "spec": {"containers": containers}}
+    return kills.summarize_pod(pod).programs[name]
 
 
 def test_service_is_a_literal_variable_or_a_label_or_the_container():

@@ -7,6 +7,7 @@ cannot guess, after a warning.
 import inspect
 import secrets
 from collections.abc import Callable, Iterator
+from functools import partial
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
@@ -19,17 +20,19 @@ from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import hide_quoted_values
 from aggregator.search.filters import ERROR_FILTERS
+from aggregator.search.keys import NAMES
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.schemas.occurrences import OccurrenceRow
-from node.api.schemas.releases import ReleaseFilter
+from node.api.schemas.releases import ReleaseFilter, ReleaseVerdict
 from node.api.words.answers import change_text, list_originals, state_text
 from node.api.words.markdown import error_markdown
 from node.api.words.occurrences import kept_text, message_text, reach_text
 from node.api.words.search import explain_no_match
 from node.cli.agent_tools.changes import Changes
 from node.cli.agent_tools.releases import list_releases, review, show_title
+from node.cli.agent_tools.server import define_server
 from node.cli.command import DONE, Cli, Problem, format_json
 from node.cli.errors.preview import explain_detail, explained_text
 from node.cli.fleet.role import require_full_node
@@ -62,14 +65,14 @@ def mcp(cli: Cli, allow_changes: bool = False) -> int:
 
 def make_server(cli: Cli, may_change: bool) -> "MCPServer":
     """Raises `ImportError` if the library is missing."""
-    from mcp.server.mcpserver import MCPServer
     from mcp.types import ToolAnnotations
 
     instructions = (
         "Reads the errors of all machines. Find an error with search_errors, and read it with show_error. "
         f"After a deploy, review_release with `error` says whether it still occurs. {WARNING}"
     )
-    server = MCPServer(
+    server_class = define_server(_withhold_verdict)
+    server = server_class(
         "error-aggregator", instructions=instructions, version=__version__, log_level="WARNING"
     )
     tools = Tools(cli)
@@ -77,6 +80,20 @@ def make_server(cli: Cli, may_change: bool) -> "MCPServer":
         hints = ToolAnnotations(read_only_hint=name in TOOLS)
         server.add_tool(getattr(tools, name), annotations=hints, structured_output=False)
     return server
+
+
+def _withhold_verdict(tool: str, arguments: dict[str, Any], unknown: list[str]) -> str:
+    """The other tools take an error as `name`. An agent that does so here would read `passed` as "it is fixed"."""
+    if tool != "review_release" or not arguments.get("release"):
+        return ""
+    for key in unknown:
+        value = str(arguments[key] or "").strip()
+        names_error = key == "name" or value.startswith(NAMES)
+        if names_error and value not in ("", arguments.get("error")):
+            reason = f"The error in `{key}` was not judged. Call review_release again, and pass it as `error`."
+            verdict = ReleaseVerdict(release=str(arguments["release"]), passed=None, reason=reason)
+            return as_data(partial(format_json, verdict, -1))
+    return ""
 
 
 def _with_filters(tool: Tool) -> Tool:

@@ -376,7 +376,11 @@ def add_reports(verbs: Verbs) -> None:
     verb.text("--type", "the type of the error, such as DiskFull", dest="kind", metavar="TYPE")
     verb.text("--service", "the name of the program")
     verb.text("--release", "the version of the program")
-    verb.text("--environment", "where the program runs, such as production", metavar="NAME")
+    verb.text(
+        "--environment",
+        "where the program runs, such as production (default: AGGREGATOR_ENVIRONMENT)",
+        metavar="NAME",
+    )
     verb.choice("--severity", "the severity of the error", limits.SEVERITIES)
     verb.text(
         "--fingerprint",

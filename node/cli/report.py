@@ -12,6 +12,7 @@ import msgspec
 
 from aggregator import limits
 from aggregator.client.private_node.directory import has_private_node
+from aggregator.client.settings import read_variable
 from aggregator.redact import redact_text
 from node.api.client import Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage
@@ -59,7 +60,7 @@ def report(
         "type": kind,
         "service": service,
         "release": release,
-        "environment": environment,
+        "environment": environment or read_variable("AGGREGATOR_ENVIRONMENT", cli.environment),
         "severity": severity,
         "fingerprint": fingerprint,
     }

@@ -118,7 +118,13 @@ class ReleaseQueries(ErrorQueries):
         doubts = self._list_doubts(review, name, found, wanted)
         warnings = self._list_warnings(review, wanted, changes)
         watched = review.entries if wanted.waited else ()
-        list_since = partial(list_errors_elsewhere, watched, changes, known=self._known)
+        list_since = partial(
+            list_errors_elsewhere,
+            watched,
+            changes,
+            known=self._known,
+            environment=counted_name(wanted.environment),
+        )
         elsewhere = await run_in_slices(list_since(began - PREPARATION))
         problems = list_run_problems(review, name, service, changes, wanted)
         if wanted.expect_running:

@@ -8,10 +8,13 @@ import heapq
 from collections.abc import Mapping, Sequence
 
 from aggregator.counts.catalog import Entry, keep
+from aggregator.counts.facets import count_facets
+from aggregator.counts.trend import parts_of
 from aggregator.issues.knowledge import Knowledge, known_outline
 from aggregator.issues.life.release_order import Release
 from aggregator.releases.groups import Changes
 from aggregator.state import canonical
+from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly
 from node.api.schemas.releases import ErrorElsewhere
 from node.api.services import Services
@@ -45,22 +48,48 @@ def doubt_lost_nodes(services: Services, earlier: Sequence[str]) -> list[str]:
 
 
 def list_errors_elsewhere(
-    entries: Sequence[Entry], changes: Mapping[Release, Changes], since: float, known: Knowledge
+    entries: Sequence[Entry],
+    changes: Mapping[Release, Changes],
+    since: float,
+    known: Knowledge,
+    environment: str = "",
 ) -> Slowly[list[ErrorElsewhere]]:
-    """The most frequent errors that first appeared after `since`, apart from the errors in `changes`."""
+    """The most frequent errors that first appeared after `since`, apart from the errors in `changes`.
+
+    `environment` is the environment that the check has named, if any.
+    """
     own = {group for each in changes.values() for group in each.groups}
     recent = yield from keep(entries, lambda entry: entry.first >= since)
     others = yield from keep(recent, lambda entry: canonical(known.shared, entry.group) not in own)
+    counted: list[tuple[Entry, int]] = []
+    for entry in others:
+        yield
+        if count := _count_without_excluded(entry, known, environment):
+            counted.append((entry, count))
     rows: list[ErrorElsewhere] = []
-    for entry in heapq.nlargest(LISTED, others, key=lambda entry: entry.total):
+    for entry, count in heapq.nlargest(LISTED, counted, key=lambda pair: pair[1]):
         outline = yield from known_outline(canonical(known.shared, entry.group), known)
         rows.append(
             ErrorElsewhere(
                 name=entry.signature,
                 title=outline.title if outline else "",
-                count=entry.total,
+                count=count,
                 services=sorted(entry.sources.services - {""}),
                 first_release=entry.first_release,
             )
         )
     return rows
+
+
+def _count_without_excluded(entry: Entry, known: Knowledge, environment: str) -> int:
+    """The occurrences that no `--no-issue` rule excludes."""
+    rules, count = rules_of(known.shared), 0
+    if not rules.may_exclude:
+        return entry.total
+    for signature in entry.members or (entry.signature,):
+        for part in parts_of(signature, known.ledger, known.history):
+            for facet, number in count_facets(part.counted, part.service).items():
+                # A check with `--environment staging` overrides a rule about staging, but not a rule about a title.
+                judged = facet._replace(environment="") if facet.environment == environment else facet
+                count += 0 if rules.excludes(judged) else number
+    return count

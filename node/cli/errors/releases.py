@@ -29,6 +29,8 @@ from node.config import SetupError
 
 NO_VERDICT = UNREACHABLE  # the exit code
 POLL = 1.0  # seconds between two questions of `--wait`
+# Some CI systems end a silent job, so `--wait` prints a line after this many seconds if it has no terminal.
+PROGRESS = 60.0
 RESTART = 60.0  # A wait lasts at most this many seconds longer if the node is restarting at its end.
 LINE = 80  # characters
 SHOWN = 20  # A group prints this many errors.
@@ -106,7 +108,7 @@ def _require_name(name: str) -> str:
 
 def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> ReleaseVerdict:
     """Ask until the release fails or the time is over. A node that has answered once may restart meanwhile."""
-    began, has_answered = time.monotonic(), False
+    began, has_answered, next_line = time.monotonic(), False, PROGRESS
     is_terminal = seconds > 0 and sys.stderr.isatty()
     # The node lists errors elsewhere only during a wait, and the first answer may already end the wait.
     wanted = replace(wanted, waited=min(seconds, 0.001))
@@ -125,6 +127,9 @@ def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> Releas
             left = max(began + end - time.monotonic(), 0.0)
             if is_terminal:
                 print(CLEAR_LINE + _format_progress(found, left), end="", file=sys.stderr, flush=True)
+            elif wanted.waited >= next_line:
+                print(_format_progress(found, left), file=sys.stderr, flush=True)
+                next_line = (wanted.waited // PROGRESS + 1) * PROGRESS
             time.sleep(min(POLL, left))
             nodes = wanted.earlier_nodes or " ".join(found.reachable_nodes)
             wanted = replace(wanted, waited=time.monotonic() - began, earlier_nodes=nodes)

@@ -94,6 +94,20 @@ def measure_activity(
     return Activity(services.total(), services, compared, previous)
 
 
+def count_environments(
+    signatures: Iterable[str], known: Knowledge, period: Period, omits: Callable[[Facet], bool] | None
+) -> Slowly[Counter[str]]:
+    """The occurrences of the period in each environment. It reads the disk."""
+    counts = Counter[str]()
+    for signature in signatures:
+        yield
+        for part in parts_of(signature, known.ledger, known.history):
+            for facet, number in count_facets(part.counted, part.service).items():
+                if part.at >= period.start and not (omits and omits(facet)):
+                    counts[facet.environment] += number
+    return counts
+
+
 def _list_occurrences(
     signature: str, known: Knowledge, omits: Callable[[Facet], bool] | None
 ) -> Iterable[Occurrences]:

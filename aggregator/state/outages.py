@@ -46,6 +46,11 @@ def lasting_outages(shared: SharedState) -> dict[str, int]:
     return {outage: since for outage in all_outages(shared) if (since := _began_at(shared, outage))}
 
 
+def has_lasted_until(shared: SharedState, outage: str, moment: float) -> bool:
+    """Whether the outage itself went on at `moment` or later. Its errors stay covered long after its end."""
+    return any(not cover.until or cover.last >= moment for cover in members_of(shared, outage).values())
+
+
 def returned_at(shared: SharedState, name: str) -> int:
     """When an outage began, if it lasts and is not the first of its cause; else 0."""
     if not (since := _began_at(shared, name)):

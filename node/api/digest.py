@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.catalog import chunks
 from aggregator.counts.facets import Facet
+from aggregator.counts.tally import OTHER
 from aggregator.counts.writer import CRITICAL
 from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import has_only_extension_errors, known_outline, signatures_of
@@ -19,6 +20,7 @@ from aggregator.notify.digest import (
     FREQUENT,
     Activity,
     Period,
+    count_environments,
     measure_activity,
     share_lines,
 )
@@ -27,7 +29,7 @@ from aggregator.schedules.entries import find_job
 from aggregator.schedules.misses import total_of_miss
 from aggregator.state import kinds
 from aggregator.state.lookups import rules_of, runs_of
-from aggregator.state.outages import is_outage
+from aggregator.state.outages import all_outages, has_lasted_until, is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from aggregator.times import BadTimeError, seconds_since
@@ -104,6 +106,7 @@ class DigestQueries(ErrorQueries):
 class _Candidate(NamedTuple):
     section: Section
     group: str
+    signatures: Sequence[str]
     is_critical: bool
     activity: Activity
     usual: int | None = None
@@ -119,13 +122,18 @@ class _Review:
         rules = rules_of(index.known.shared)
         may_omit = any(each.no_issue or each.no_chat for each in rules.all)
         self._omits = rules.omits if may_omit else None
+        # These are the environments of the fleet. `sort_errors` adds the environments that have only errors.
+        self._environments = {
+            each.environment for runs in runs_of(index.known.shared).values() for each in runs
+        }
 
     def sort_errors(self) -> Slowly[None]:
-        rows, members = (yield from self._index.find_shared_rows()), dict[str, list[str]]()
+        rows, members = (yield from self._find_rows()), dict[str, list[str]]()
         for chunk in chunks(list(self._known.ledger.summaries.items())):
             yield
             for signature, summary in chunk:
                 members.setdefault(rows.get(summary.group, summary.group), []).append(signature)
+                self._environments.update(summary.environments or ())
         # Without one of these decisions, an error is neither resolved nor back.
         decisions = map(self._known.shared.decisions, (*ENDING, kinds.ISSUE_LOG.name))
         ended = {rows.get(each.names[0], each.names[0]) for some in decisions for each in some}
@@ -145,6 +153,25 @@ class _Review:
                 self.totals["held"] += 1
             else:
                 self._sort(group, signatures, activity, progress)
+
+    def _find_rows(self) -> Slowly[dict[str, str]]:
+        """The name of its row, for each group that shares one.
+
+        The errors of an outage that ended before the period get their own rows. So one refused connection today does
+        not appear as the outage of two weeks ago.
+        """
+        shared, past = self._known.shared, set[str]()
+        rows = yield from self._index.find_shared_rows()
+        for outage in list(all_outages(shared)):
+            yield
+            if has_lasted_until(shared, outage, self._period.start):
+                continue
+            # A muted outage keeps its errors, so that the digest omits them.
+            if not (yield from self._is_muted(outage)):
+                past.add(outage)
+        return {
+            group: self._index.canonical(group) if row in past else row for group, row in rows.items()
+        }
 
     def _sort(self, group: str, signatures: Sequence[str], activity: Activity, progress: str) -> None:
         summaries = list(filter(None, map(self._known.history.summary, signatures)))
@@ -174,7 +201,9 @@ class _Review:
         is_critical = any(
             kind.severity == CRITICAL for each in summaries for kind, _ in each.all_counts()
         )
-        self._candidates[section].append(_Candidate(section, group, is_critical, activity, usual))
+        self._candidates[section].append(
+            _Candidate(section, group, signatures, is_critical, activity, usual)
+        )
 
     def _measure(self, signatures: Sequence[str]) -> Slowly[Activity]:
         return measure_activity(signatures, self._known, self._period, self._omits)
@@ -231,11 +260,17 @@ class _Review:
         total = yield from known_outline(group, self._known)
         repositories = sorted(set(map(self._index.policy.repository_of, services)) - {""})
         issue = next(iter(self._index.issues_of(group, repositories)), None)
+        environments = Counter[str]()
+        if len(self._environments - {"", OTHER}) > 1:
+            environments = yield from count_environments(
+                candidate.signatures, self._known, self._period, self._omits
+            )
         return DigestError(
             section=candidate.section,
             name=group,
             title=redact_title(total.title, total) if total else "",
-            services=_name_services(services),
+            services=_list_names(services),
+            environments=_list_names(environments),
             count=candidate.activity.occurrences,
             at_least=bool(total and total.at_least),
             usual=candidate.usual,
@@ -250,5 +285,5 @@ def _rank(candidate: _Candidate) -> tuple[bool, int, str]:
     return not candidate.is_critical, -candidate.activity.occurrences, candidate.group
 
 
-def _name_services(counts: Mapping[str, int]) -> list[str]:
+def _list_names(counts: Mapping[str, int]) -> list[str]:
     return [harmless(name) for name, _ in Counter(counts).most_common() if name]

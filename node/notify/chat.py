@@ -10,6 +10,7 @@ from functools import partial
 
 import apprise
 import trio
+from msgspec.structs import replace
 
 from aggregator.notify.chat import Form, chat_messages, chat_subject
 from aggregator.notify.events import DIGEST, Notification
@@ -20,6 +21,14 @@ from node.notify.retry import retrying
 
 SHARE = 0.8  # of a service's limit that the text may fill; Apprise adds the subject and escapes
 MARKDOWN_IN_TEXT = ("Discord", "Mattermost")  # they render Markdown in what Apprise calls plain text
+# These services open an incident for each message, so a digest would wake somebody at 06:00 UTC.
+# Jira is Apprise's name for the successor of Opsgenie.
+PAGERS = frozenset(
+    {
+        *("Pager Duty", "Opsgenie", "PagerTree", "Splunk On-Call", "SIGNL4", "Spike.sh", "Jira"),
+        *("Better Stack", "FireHydrant", "GoAlert", "ilert", "incident.io", "Squadcast", "xMatters"),
+    }
+)
 FAILED = "did not accept the message, or cannot be reached"
 ASSET = apprise.AppriseAsset(
     app_id="error-aggregator",
@@ -75,6 +84,10 @@ async def send_each(
 
 async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: float) -> str:
     name = str(service.service_name)
+    if name in PAGERS:
+        note = replace(note, events=[each for each in note.events if each.kind != DIGEST])
+        if not note.events:
+            return ""
     service.socket_connect_timeout = service.socket_read_timeout = (
         seconds  # so that the thread ends, too
     )

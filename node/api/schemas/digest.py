@@ -12,6 +12,8 @@ class DigestError(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     title: str
     services: list[str]  # the most frequent first
+    # The most frequent environment is first. The list is empty unless the fleet has several.
+    environments: list[str] = []
     count: int
     at_least: bool = False  # A sender has dropped repeats, so `count` is a lower bound.
     usual: int | None = None  # The earlier rate would have caused this count.

@@ -18,6 +18,7 @@ LABELS = {
     "ongoing": "Ongoing",
 }
 NAMED, SERVICES = 3, 8  # A line names this many reminders or running services, and counts the rest.
+ENVIRONMENTS = 2  # The line of an error names this many environments.
 
 
 class Line(NamedTuple):
@@ -73,6 +74,8 @@ def _name_start(digest: Digest) -> str:
 
 def _describe_error(error: DigestError) -> Line:
     facts = error.services[:1] if len(error.services) < 2 else [plural(len(error.services), "service")]
+    if error.environments:
+        facts = [" ".join([*facts, "in", _enumerate(error.environments, ENVIRONMENTS)])]
     facts.append(how_often(error.count, error.at_least))
     if error.section == "worse":
         facts.append(f"usually {error.usual:,}")

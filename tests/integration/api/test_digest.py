@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import Seen
@@ -11,10 +12,12 @@ from aggregator.counts.writer import CRITICAL
 from aggregator.notify.chat import chat_messages, chat_subject
 from aggregator.notify.events import notification
 from aggregator.state import kinds
+from aggregator.state.outages import members_of
 from aggregator.state.pull import PullRecord
 from aggregator.state.runs import Program
 from node.api.digest_sender import DigestSender
 from node.api.refusals import BadRequestError
+from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.rules import RuleRequest
 from node.api.words.digest import write_digest
 from node.cli.errors import digest as command
@@ -71,6 +74,38 @@ async def test_a_week_has_its_totals_and_then_the_worst_errors_of_each_kind(shop
         f"Ongoing: Bug 1 (shop, 70 times, {name(1)[:11]})",
         "Fixes to review: #12",
     ]
+
+
+@pytest.mark.parametrize(("is_muted", "errors"), [(False, 1), (True, 0)])
+async def test_an_outage_is_named_only_in_the_period_in_which_it_happened(shop, is_muted, errors):
+    outage, ended = await shop.fail_together("1.0", "no connection to db:5432"), int(shop.clock.time)
+    for group, cover in list(members_of(shop.node.state.shared, outage).items()):
+        over = replace(cover, until=ended + HOUR, last=ended)
+        await shop.node.state.decide(*kinds.OUTAGE.change(group, value=over))
+    await shop.wait(10 * DAY)
+    await shop.fail("1.0", 10)
+    assert [each.section for each in (await shop.queries.digest("14d")).worst] == ["outage"]
+    if is_muted:
+        await shop.commands.decide(DecisionRequest(action="mute", subject=outage), "ann")
+    week = await shop.queries.digest()
+    assert (week.errors, week.totals["outage"], week.worst) == (errors, 0, [])
+    await shop.wait(40 * DAY)
+    assert not (await shop.queries.digest()).errors
+
+
+async def test_an_error_names_its_environments_only_if_the_fleet_has_several(shop):
+    async def read_facts():
+        return [line.partition("(")[2].partition(", s1-")[0] for line in (await read_lines(shop))[1:]]
+
+    await shop.fail("1.0", 1, count=3, environment="staging")
+    await shop.fail("1.0", 2)
+    assert await read_facts() == ["shop, 3 times", "shop, 1 time"]
+    await shop.run("1.0", environment="production")
+    assert await read_facts() == ["shop in staging, 3 times", "shop, 1 time"]
+    await shop.fail("1.0", 1, count=4, environment="production")
+    assert (await read_facts())[0] == "shop in production and staging, 7 times"
+    await shop.commands.rules.add(RuleRequest(environment="staging", no_chat=True))
+    assert (await read_facts())[0] == "shop in production, 4 times"
 
 
 @pytest.mark.long

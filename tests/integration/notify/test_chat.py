@@ -8,12 +8,14 @@ import sys
 from urllib.parse import urlsplit
 
 import pytest
+from msgspec.structs import replace
 
+from aggregator.notify.events import DIGEST, Event
 from node.cli.command import DONE, USAGE, Cli, execute
 from node.cli.settings.config import set_setting, show_settings
 from node.config import load
 from node.config.values import ChatAddresses
-from node.notify import find_targets
+from node.notify import chat, find_targets
 from node.notify.chat import find_mistake, send
 from tests.integration.chats import LINK, confine, issue_created, mail_server
 from tests.integration.hook import SECRET, hook
@@ -139,3 +141,35 @@ def test_addresses_come_from_a_list_a_variable_or_a_credential(tmp_path):
 def test_node_without_a_chat_does_not_load_apprise():
     code = "import sys, node.roles.full; sys.exit('apprise' in sys.modules)"
     assert subprocess.call([sys.executable, "-c", code]) == 0
+
+
+@pytest.mark.parametrize(
+    ("address", "gets_digest"),
+    [
+        ("pagerduty://key@apikey", False),
+        ("opsgenie://apikey", False),
+        ("pagertree://int_abcdefghijk", False),
+        ("splunk://route@apikey", False),
+        ("victorops://route@apikey", False),
+        ("signl4://secret", False),
+        (f"spike://{'a' * 32}", False),
+        (f"https://api.spike.sh/v1/alerts/{'a' * 32}", False),
+        ("ntfy://127.0.0.1/errors?mode=private", True),
+    ],
+)
+async def test_pager_gets_no_digest_but_the_events_beside_it(monkeypatch, address, gets_digest):
+    texts = []
+    monkeypatch.setattr("apprise.Apprise.notify", lambda _, text, *__, **___: texts.append(text) or True)
+    note, digest = issue_created(), Event(kind=DIGEST, at="", text="Weekly digest.")
+    assert await send(ChatAddresses(address), replace(note, events=[digest]), PATIENCE) == ""
+    assert len(texts) == gets_digest
+    assert (
+        await send(ChatAddresses(address), replace(note, events=[digest, *note.events]), PATIENCE) == ""
+    )
+    assert ("KeyError" in texts[-1], "Weekly" in texts[-1]) == (True, gets_digest)
+
+
+@pytest.mark.long
+def test_each_pager_has_the_name_that_apprise_gives_it():
+    names = {str(each["service_name"]) for each in chat.apprise.Apprise().details()["schemas"]}
+    assert names >= chat.PAGERS

@@ -195,7 +195,9 @@ class Failure(Exception):
     kind = "rejected"  # in statistics
 
     def __init__(self, reason: Reason, text: str = "", retry_after: float = 0.0) -> None:
-        super().__init__(f"{reason.value}: {text}" if text else reason.value)
+        is_permission = reason is Reason.FORBIDDEN and lacks_permission(text)
+        meaning = "the token lacks a required permission" if is_permission else reason.value
+        super().__init__(f"{meaning}: {text}" if text else meaning)
         self.reason = reason
         self.text = text
         self.retry_after = retry_after  # seconds in which nothing may be sent to GitHub; 0: no limit
@@ -239,6 +241,35 @@ SIGN_ON = (
 )
 
 
+# An organisation may refuse a token that has every permission. The keys are words of GitHub's messages.
+_POLICY_REMEDIES = {
+    "saml enforcement": SIGN_ON,
+    "token's lifetime": "use a token with a shorter lifetime, as the organisation requires",
+    "ip allow list": "ask an owner of the organisation to add this machine's address to its IP allow list",
+    "forbids access via": "use a kind of token that the organisation accepts, or a GitHub App",
+}
+# We add these words where GitHub answers 404 for a missing permission.
+CANNOT_WRITE = "the token cannot write contents"
+
+
+def lacks_permission(text: str) -> bool:
+    """Whether the text of a refusal says that a permission is missing. Other causes also have the status 403."""
+    return "resource not accessible" in text.lower() or CANNOT_WRITE in text
+
+
+def find_policy_remedy(text: str) -> str:
+    """The remedy if these words of GitHub say that an organisation's policy refuses the token, or else nothing."""
+    return next((remedy for words, remedy in _POLICY_REMEDIES.items() if words in text.lower()), "")
+
+
+def advise_on_refusal(text: str) -> str:
+    """The remedy for a 403 that is not about a missing permission."""
+    return (
+        find_policy_remedy(text)
+        or "remove the cause that this refusal names, or ask an owner of the repository"
+    )
+
+
 def needs_sign_on(text: str) -> bool:
     """Whether these words of GitHub say that the token is not authorised for an organisation's single sign-on."""
     return "saml enforcement" in text.lower()
@@ -249,7 +280,7 @@ def is_hidden_pull(failure: Failure) -> bool:
 
     A token that cannot read any issue gets the same answer. So ask this only after a list of the repository was read.
     """
-    return failure.reason is Reason.FORBIDDEN and not needs_sign_on(failure.text)
+    return failure.reason is Reason.FORBIDDEN and not find_policy_remedy(failure.text)
 
 
 class Call(msgspec.Struct, Generic[T], frozen=True):

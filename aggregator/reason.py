@@ -87,7 +87,7 @@ class Reason(Enum):
     DUPLICATE_LOST = "closed as a duplicate of an issue that cannot be found; a person must decide"
     # GitHub's refusals
     BAD_CREDENTIALS = "GitHub does not accept the token"
-    FORBIDDEN = "the token lacks a required permission"
+    FORBIDDEN = "GitHub denies the token access"
     REPOSITORY_MISSING = "the repository does not exist, or the token cannot see it"
     REPOSITORY_PUBLIC = "the repository is public, and filing.public_repositories does not list it"
     ISSUES_OFF = "the repository has issues disabled"

@@ -27,7 +27,7 @@ from aggregator.ci.calls import (
 from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.runners import name_own_runner
 from aggregator.ci.runs import RED, Job, Run, Step
-from aggregator.github import Call, NotSent, Rejected
+from aggregator.github import Call, NotSent, Rejected, lacks_permission
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.ci.refs import read_ref
@@ -315,8 +315,10 @@ async def analyze_log(session: Session, call: AnalyzeLog) -> Analysis | str:
         except Rejected as failure:
             if failure.reason is Reason.GONE:
                 return "it has expired"
-            if failure.reason is not Reason.REPOSITORY_MISSING:
+            if lacks_permission(failure.text):
                 return "the token may not read it, and needs the permission Actions: read"
+            if failure.reason is not Reason.REPOSITORY_MISSING:
+                return "GitHub refuses to send it; run aggregator doctor"
             trouble = "GitHub has none"
             if session.clock.now() - call.job.ended > LOG_DELAY:
                 break

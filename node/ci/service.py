@@ -20,9 +20,8 @@ from aggregator.ci.states.health import describe_fall
 from aggregator.ci.states.shared import SEVERITY
 from aggregator.ci.watching.watch import Watch, slowdown
 from aggregator.counts.facets import Facet
-from aggregator.github import SIGN_ON, Failure, needs_sign_on
+from aggregator.github import Failure, find_policy_remedy, lacks_permission
 from aggregator.notify.events import WORKFLOW, Event, with_facets
-from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
 from aggregator.state import kinds
 from aggregator.state.ci import Summary, service_of
@@ -196,8 +195,8 @@ class CiService:
 
 
 def _explain_failure(failure: Failure) -> str:
-    if needs_sign_on(failure.text):
-        return f"GitHub refuses the token; {SIGN_ON}"
-    if failure.reason is Reason.FORBIDDEN:
+    if remedy := find_policy_remedy(failure.text):
+        return f"GitHub refuses the token; {remedy}"
+    if lacks_permission(failure.text):
         return "the token needs the permission Actions: read"
     return str(failure)

@@ -21,7 +21,7 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.github import Call, Failure, NotSent, OldFile, Rejected, needs_sign_on
+from aggregator.github import Call, Failure, NotSent, OldFile, Rejected, lacks_permission
 from aggregator.issues.creating.election import Troubles
 from aggregator.issues.creating.refusals import Refusals
 from aggregator.issues.task import Outcome
@@ -179,7 +179,7 @@ class GitHub(Session):
             else:  # It changes nothing, so a caller with a deadline may abandon it like a read.
                 await self.client.read(lambda g: send(g, "POST", url, BODIES.get(permission, {})))
         except Rejected as refused:
-            if needs_sign_on(refused.text):
+            if refused.reason is Reason.FORBIDDEN and not lacks_permission(refused.text):
                 raise
             if refused.reason is Reason.REPOSITORY_MISSING:
                 return Reason.FORBIDDEN

@@ -20,6 +20,7 @@ from github.Repository import Repository
 from msgspec.structs import replace
 
 from aggregator.github import (
+    CANNOT_WRITE,
     AdvanceClaim,
     Claim,
     CreateClaim,
@@ -167,7 +168,7 @@ def create_object(g: Github, repository: Repository, kind: str, content: dict[st
     try:
         created = send(g, "POST", f"{repository.url}/git/{kind}", content)
     except UnknownObjectException as error:
-        raise Rejected(Reason.FORBIDDEN, f"{text_of(error)}: the token cannot write contents") from None
+        raise Rejected(Reason.FORBIDDEN, f"{text_of(error)}: {CANNOT_WRITE}") from None
     except GithubException as error:
         raise _refusal(error) from None
     return msgspec.convert(created["sha"], str)

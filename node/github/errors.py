@@ -22,7 +22,7 @@ import requests
 import urllib3.exceptions
 from github import GithubException
 
-from aggregator.github import Failure, LabelRejected, NotSent, Rejected, Unsure
+from aggregator.github import Failure, LabelRejected, NotSent, Rejected, Unsure, find_policy_remedy
 from aggregator.reason import Reason
 from aggregator.redact import redact_text
 
@@ -44,7 +44,7 @@ NEVER_LEFT = (
     requests.exceptions.InvalidSchema,
 )
 # in a 403 that is not about one issue
-ABOUT_TOKEN = ("resource not accessible", "must have", "archived", "saml enforcement")
+ABOUT_TOKEN = ("resource not accessible", "must have", "archived")
 LIMITS = (
     "rate limit",
     "please retry your request again later",
@@ -100,7 +100,9 @@ def about_issue(number: int) -> Generator[None]:
         if error.status == 404:
             raise Rejected(Reason.REJECTED, text) from None
         forbidden = _read_answer(error, True, 0.0).reason is Reason.FORBIDDEN
-        if forbidden and not any(words in _message(error).lower() for words in ABOUT_TOKEN):
+        message = _message(error).lower()
+        is_about_token = find_policy_remedy(message) or any(words in message for words in ABOUT_TOKEN)
+        if forbidden and not is_about_token:
             raise Rejected(Reason.LOCKED, text) from None
         raise
 

@@ -77,7 +77,8 @@ once.
     STA-05   locks issue {number}; that strangers may not comment there is always so
     PRM-01   stands: every token only reads
     PRM-02   stands: every token counts as an installation's
-    SSO      stands: the organisation enforces single sign-on, so its repositories answer 403 to {token}
+    SSO      stands: the organisation enforces single sign-on, so its repositories answer 403 to {token};
+             {message} imitates another policy
     LOG-01   stands: log addresses live for `seconds` instead of 60
     LOG-02   the download of a log ends in the middle
     ACT-01   filtered lists of runs lack what is younger than `seconds`; stands like FLT-04

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from aggregator.cluster.features import FEATURES, find_missing
-from aggregator.github import SIGN_ON, needs_sign_on
+from aggregator.github import SIGN_ON, find_policy_remedy, needs_sign_on
 from aggregator.issues.due.schedule import pending
 from aggregator.reason import Reason
 from aggregator.state import machine_name
@@ -83,7 +83,8 @@ async def find_refusals(services: Services) -> list[Finding]:
             "" if peer == services.context.peer else f" on {machine_name(services.known.shared, peer)}"
         )
         found = f"{trouble_text(repository, shown)}{where} (last attempt: {text})"
-        findings.append(_problem(found, _SIGN_ON if needs_sign_on(text) else TRY_AGAIN, "issues"))
+        remedy = _SIGN_ON if needs_sign_on(text) else find_policy_remedy(text)
+        findings.append(_problem(found, remedy or TRY_AGAIN, "issues"))
     return findings
 
 

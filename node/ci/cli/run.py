@@ -17,7 +17,6 @@ from aggregator.ci.logs.failures import describe_run, read_attempt, read_log
 from aggregator.ci.runs import RED, Run
 from aggregator.ci.watching.tags import Tags
 from aggregator.github import (
-    SIGN_ON,
     Call,
     Compute,
     Elapsed,
@@ -25,7 +24,8 @@ from aggregator.github import (
     ReadSample,
     SaveDecision,
     SaveFact,
-    needs_sign_on,
+    advise_on_refusal,
+    lacks_permission,
 )
 from aggregator.issues.task import FilingSettings, Outcome
 from aggregator.reason import Reason
@@ -230,6 +230,6 @@ def with_run(
         return trio.run(start)
     except Failure as failure:
         remedy = PERMISSIONS if failure.reason is Reason.FORBIDDEN else elsewhere
-        if needs_sign_on(failure.text):
-            remedy = f"To fix it, {SIGN_ON}"
+        if failure.reason is Reason.FORBIDDEN and not lacks_permission(failure.text):
+            remedy = f"To fix it, {advise_on_refusal(failure.text)}"
         raise Problem(f"{str(failure).rstrip('.')}. {remedy}" if remedy else str(failure)) from None

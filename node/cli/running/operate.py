@@ -50,7 +50,7 @@ def summary_text(summary: Summary) -> str:
     lines += [f"  {safe(address)}" for address in summary.issues]
     if summary.reason and (summary.waiting or summary.refused):
         lines.append(f"no issue was created: {why(summary.reason)}")
-        if summary.reason == Reason.FORBIDDEN.name:  # The cause may also be single sign-on.
+        if summary.reason == Reason.FORBIDDEN.name:  # Only GitHub's message names the cause.
             lines.append(SEE_DOCTOR)
     if summary.asked:
         lines.append(f"The issues are created by {safe(summary.asked)}.")

@@ -1,6 +1,6 @@
 """The token, its permissions, and the repositories that get issues."""
 
-from aggregator.github import SIGN_ON, Failure, needs_sign_on
+from aggregator.github import SIGN_ON, Failure, advise_on_refusal, lacks_permission, needs_sign_on
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
 from node.api.schemas.status import Finding
@@ -192,6 +192,8 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
             found = "its organisation requires single sign-on (SAML), which the token lacks"
             remedy = f"{SIGN_ON} at {page_of_tokens(case)}. A node notices a new login within a minute"
             return problem(check, found, remedy, name)
+        case Reason.FORBIDDEN if not lacks_permission(failure.text):
+            return problem(check, str(failure), advise_on_refusal(failure.text), name)
         case Reason.FORBIDDEN:
             return problem(
                 check, str(failure), f"grant the permission to the token at {page_of_tokens(case)}", name

@@ -11,7 +11,7 @@ from typing import Literal
 import msgspec
 import trio
 
-from aggregator.github import SIGN_ON, Failure, needs_sign_on
+from aggregator.github import Failure, advise_on_refusal, lacks_permission
 from aggregator.reason import Reason
 from node.ci.doctor_live import CI_STEPS
 from node.github.transcript import Exchange
@@ -131,8 +131,8 @@ def find_remedy(step: Step, failure: Failure) -> str:
             return "Set GITHUB_TOKEN to a valid token, or run `gh auth login`."
         case Reason.REPOSITORY_MISSING:
             return "Check the repository's name, and give the token access to it."
-        case Reason.FORBIDDEN if needs_sign_on(failure.text):
-            return f"To fix it, {SIGN_ON}."
+        case Reason.FORBIDDEN if not lacks_permission(failure.text):
+            return f"To fix it, {advise_on_refusal(failure.text)}."
         case Reason.FORBIDDEN:
             return f"Give the token the permission {step.permission}."
         case Reason.RATE_LIMITED:

@@ -70,6 +70,15 @@ def test_wrong_name_or_token_is_named_with_a_remedy(enable_alone, shop):
 
 
 @pytest.mark.long
+def test_refused_address_is_not_called_a_missing_permission(enable_alone, shop):
+    shop.fault(
+        "SSO", token=shop.hub.token, message="The `acme` organization has an IP allow list enabled"
+    )
+    (warning,) = enable_alone()
+    assert ("this machine's address" in warning, "permission" in warning) == (True, False)
+
+
+@pytest.mark.long
 def test_check_that_cannot_be_made_gives_no_verdict(enable_alone, shop, monkeypatch):
     assert enable_alone(token="")[0].startswith("nothing was checked: no GitHub token was found")
     shop.fault("FLT-03", "POST", "git/refs$")

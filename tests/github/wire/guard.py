@@ -92,7 +92,7 @@ def visible(call: Call, repository: Repository | None) -> Repository:
         raise not_found()
     enforced = call.world.switches.look("SSO", call.method, call.path)
     if enforced and call.token and call.token.value == enforced.options.get("token"):
-        raise Problem(403, SIGN_ON)
+        raise Problem(403, enforced.options.get("message", SIGN_ON))
     return repository
 
 

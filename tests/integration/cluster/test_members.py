@@ -240,7 +240,7 @@ async def test_peers_and_leader_answer_over_the_control_socket(tmp_path: Path) -
     assert "this machine" in shown
     assert "online" in shown
     assert {each["repository"] for each in led} == {SHOP, "acme/other"}
-    assert "the token lacks a required permission" in explained
+    assert "GitHub denies the token access" in explained
     assert "no machine creates the issues" in explained
 
 

@@ -21,10 +21,8 @@ from typing import NamedTuple
 from aggregator.reporters.pods.api import Object
 
 KILLED, TERMINATED = 137, 143  # the exit statuses after SIGKILL and SIGTERM
-EVICTED, DEADLINE = (
-    "Evicted",
-    "DeadlineExceeded",
-)  # These reasons of a pod are also the keys of their kills.
+# These reasons of a pod are also the keys of their kills.
+EVICTED, DEADLINE = "Evicted", "DeadlineExceeded"
 # An event that is created this long after its first occurrence has existed before.
 RECREATED_SECONDS = 60
 

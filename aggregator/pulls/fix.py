@@ -143,12 +143,10 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     fallback_note: str = ""  # The description gets this note if `check` cannot run and is replaced.
     is_second_turn: bool = False  # The engine corrects its own change, which is in `changes`.
     red_draft: tuple[Change, ...] | None = None  # A round repairs these changes, on which CI has failed.
-    other_pythons: tuple[
-        str, ...
-    ] = ()  # The check uses one of these if the machine lacks all `pythons`.
-    read_only: dict[
-        str, str
-    ] = {}  # The sandbox shows each real directory (the value) at a path (the key).
+    # The check uses one of these versions if the machine lacks all `pythons`.
+    other_pythons: tuple[str, ...] = ()
+    # Each key is a path in the sandbox, and its value is the real directory that appears there.
+    read_only: dict[str, str] = {}
 
 
 class Comparison(msgspec.Struct, frozen=True):

@@ -42,7 +42,7 @@ from aggregator.upgrade.names import serve_old_names
 from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
 from node.sandbox.connection import read_answer as read_answer
 from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, name_time_zone, open_sandbox
-from node.sandbox.steps import check_engine, check_fixer
+from node.sandbox.steps import check_engine, check_fixer, explain_missing_python
 from node.sandbox.toolbox import open_toolbox
 from node.sandbox.turns import take_turns
 from node.sandbox.workflows import why_invalid
@@ -121,6 +121,7 @@ async def choose_version(fix: Fix, run: Callable[[Fix], Awaitable[Checked]]) -> 
     found = VERSIONS.search(answer.output)
     for number, version in enumerate(found[1].split()[:CANDIDATES] if found else ()):
         candidate = resolver.remake(version.removeprefix("v"), number > 0)
+        candidate = replace(candidate, read_only=fix.read_only, other_pythons=fix.other_pythons)
         if all(candidate.changes != each.changes for each, _ in tried) and await settles(candidate):
             break
     return max(tried, key=lambda each: judge_fit(fix.load, each[1]), default=(fix, answer))
@@ -132,11 +133,11 @@ def conclude(fix: Fix, checked: Checked) -> Checked:
     if fix.pythons and (checked.lacks_python or checked.other_python):
         python = f"Python {fix.pythons[0]}"
         if checked.lacks_python and checked.failed_before and not checked.passed_after:
-            raise SandboxError(
-                f"this machine lacks {python}, which the project needs: install it with venv"
-            )
-        note = f"The project uses {python}, but the check ran on a machine without it."
-        notes.append(f"{note} It used Python {checked.other_python}." if checked.other_python else note)
+            raise SandboxError(explain_missing_python(fix))
+        used = f"Python {checked.other_python}" if checked.other_python else "another version"
+        notes.append(
+            f"The project uses {python}, which the machine lacks, so the check ran with {used}."
+        )
     if fix.load and checked.passed_after:
         if judge_fit(fix.load, checked) is Fit.BROKEN:
             output = f"{fix.load.path} does not load: {find_error(checked.load_failure)}"

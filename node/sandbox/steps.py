@@ -82,10 +82,7 @@ async def check_engine(
     """Find a check that runs, and let the engine work where it ran. Without `edit`, it only finds the check."""
     nothing = Checked(True, False, (), "", check=fix.check)
     if sandbox.lacks_python and not sandbox.other_python:
-        why = (
-            f"this machine lacks Python {fix.pythons[0]}, which the project needs: install it with venv"
-        )
-        return replace(nothing, cannot_run=why)
+        return replace(nothing, cannot_run=explain_missing_python(fix))
     check, baseline, why = await choose_check(sandbox, fix, extra, checkout)
     if why and sandbox.other_python:
         why = f"with Python {sandbox.other_python} in place of the missing {fix.pythons[0]}, {why}"
@@ -129,6 +126,13 @@ async def check_engine(
         second = await check_without(scratch.certain | (scratch.likely - (missed or scratch.likely)))
         return second if second.passed_after else checked
     return checked
+
+
+def explain_missing_python(fix: Fix) -> str:
+    return (
+        f"this machine lacks Python {fix.pythons[0]}, which the project needs: install that version with its "
+        "module venv, or add an environment that has it to pulls.read_only"
+    )
 
 
 async def choose_check(

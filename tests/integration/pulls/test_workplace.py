@@ -225,7 +225,7 @@ async def test_other_python_replaces_a_missing_one_and_is_named():
     checked = await check_fix(plan(UNITTEST, REPAIR, PROVE, **versions), PROJECT)
     assert (why_wrong(checked), why_doubt(checked)) == ("", "")
     assert checked.notes == (
-        f"The project uses Python 3.99, but the check ran on a machine without it. It used Python {own}.",
+        f"The project uses Python 3.99, which the machine lacks, so the check ran with Python {own}.",
     )
     broken = await check_fix(plan("false", **versions), PROJECT)
     assert broken.cannot_run.startswith(f"with Python {own} in place of the missing 3.99, it fails")

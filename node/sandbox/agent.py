@@ -47,6 +47,7 @@ REMEDIES = {  # by the status of the answer
     403: "check the rights of its key",
     404: "check its name",
     429: "check the limits and the credit of its key",
+    503: "its server answers 503, so wait until it is ready, or restart it",
 }
 URL_REMEDIES = {  # These replace the remedy for 404 if the operator has named a server.
     "anthropic": "check its name, and that pulls.model_url has no /v1 at its end",

@@ -260,6 +260,8 @@ class Proposer:
 
     async def _wait_for_model(self, task: FilingTask, why: str, absence: Absence) -> None:
         """The issue gets no label. It gets a comment only if a person has asked for the fix, or after a day."""
+        log.warning("cannot reach the coding agent's model", repository=task.repository, reason=why)
+        why += f". The node tries again every {'day' if has_lasted_a_day(absence) else 'hour'}"
         none = PullRecord("none", ENGINE, int(task.now), why=why, absence=absence)
         if task.request or has_lasted_a_day(absence):
             await self._drive(explain(task, none, self._tools.filing))

@@ -42,14 +42,17 @@ async def node(tmp_path):
 
 async def test_error_is_tried_hourly_for_a_day_and_then_daily_also_after_a_restart(node):
     await node.work(1)
-    assert node.record().why == f"the coding agent gave up: `{UNREACHABLE}`"
+    assert (
+        node.record().why
+        == f"the coding agent gave up: `{UNREACHABLE}`. The node tries again every hour"
+    )
     assert [await node.work_after(hours) for hours in (0.9, 0.2, 0.9)] == [1, 2, 2]
     node.change_filer()
     assert await node.work_after(0.2) == 3
     assert await node.answers() == []
     assert [await node.work_after(hours) for hours in (22, 2, 23)] == [4, 4, 5]
     (answer,) = await node.answers()
-    assert UNREACHABLE in answer
+    assert f"{UNREACHABLE}`. The node tries again every day." in answer
     assert not await node.is_left_to_people()
     assert not any(cents for each in node.state.shared.decisions("agent") for _, cents in each.value)
     node.result = None

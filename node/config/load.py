@@ -285,7 +285,8 @@ def warn_of_command(setting: Setting, value: object) -> Iterator[str]:
     """A warning if a valid command was typed as one word. The value of a removed setting is None."""
     if value is not None and setting.key in ("pulls.check", "pulls.engine"):
         words = convert(setting, value)
-        if len(words) == 1 and " " in words[0] and not words[0].startswith("/"):
+        # An absolute path may contain spaces, but `/opt/env/bin/python -m pytest` is no path.
+        if len(words) == 1 and (" -" if words[0].startswith("/") else " ") in words[0]:
             yield f'{setting.key} names one program with spaces. Write its words as a list, such as ["make", "test"]'
 
 

@@ -45,7 +45,8 @@ def explain_hidden(
         if not each.startswith("/") and each.partition("/")[2] in complaints:
             return f"the sandbox has its own home directory: replace {each} with its absolute path"
     names: list[str] = _MISSING_NAME.findall(complaints)
-    path = ":".join([*(f"{each}/bin" for each in read_only), path, os.path.expanduser("~/.local/bin")])
+    listed = [f"{each.removesuffix('/bin')}/bin" for each in read_only]
+    path = ":".join([*listed, path, os.path.expanduser("~/.local/bin")])
     programs = [
         each for each in written if re.search(rf"(?<![\w/]){re.escape(each)}(?![\w/.-])", complaints)
     ]

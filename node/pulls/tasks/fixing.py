@@ -243,9 +243,12 @@ class Fixing(NamedTuple):
 
 
 def _names_own_environment(check: Iterable[Command], read_only: Iterable[str]) -> bool:
-    """A check such as `/opt/conda/envs/shop/bin/pytest` has chosen its Python, whichever one the project pins."""
+    """A check such as `conda run -p /opt/envs/shop pytest` has chosen its Python, whichever one the project pins.
+
+    A directory in a variable, as in `WEIGHTS=/data/weights pytest`, is an environment only if its `bin` is meant.
+    """
     text = " ".join(word for command in check for word in command)
-    return any(re.search(rf"{re.escape(each)}(?:/\S*)?/bin/", text) for each in read_only)
+    return any(re.search(rf"(?<!=){each}|{each}\S*/bin\b", text) for each in map(re.escape, read_only))
 
 
 def _add_category(fix: Fix, own: Pattern | None) -> Fix:

@@ -20,6 +20,7 @@ from node.sandbox.inside.files import (
     write_changes,
 )
 from node.sandbox.inside.programs import LOAD_SECONDS, OUTPUT_BYTES, Refused, Shell
+from node.sandbox.inside.read_only import link_caches, list_import_roots
 from node.sandbox.inside.tools import (
     activate,
     collect_tests,
@@ -44,15 +45,6 @@ def search_path(job: dict[str, Any]) -> str:
     listed = (each if each.endswith("/bin") else f"{each}/bin" for each in job.get("read_only", ()))
     usual = f"{sys.base_prefix}/bin:/usr/local/bin:/usr/bin:/bin"
     return ":".join([usual, *job["pythons"], *filter(os.path.isdir, listed)])
-
-
-def _link_caches(directories: list[str], cache: str) -> None:
-    """Libraries then find a directory such as `~/.cache/huggingface/hub` in their usual place."""
-    for directory in sorted(directories):
-        if name := directory.partition("/.cache/")[2]:
-            with contextlib.suppress(OSError):  # An earlier copy has made the link.
-                Path(cache, name).parent.mkdir(parents=True, exist_ok=True)
-                Path(cache, name).symlink_to(directory)
 
 
 class Copy:
@@ -87,8 +79,8 @@ class Copy:
         }
         if libraries := os.environ.get("LD_LIBRARY_PATH"):  # The sandbox's Python needs it to start.
             self.environment.setdefault("LD_LIBRARY_PATH", libraries)
-        self.has_read_only = bool(job.get("read_only"))
-        _link_caches(job.get("read_only", []), os.path.join(room, "cache"))
+        self.read_only: list[str] = job.get("read_only", [])
+        link_caches(self.read_only, os.path.join(room, "cache"))
         headers = unpack(self.archive, self.code)
         write_changes(self.code, changes)
         commit_files(self.code, headers.get(job["tag_header"], ""), self.environment)
@@ -131,9 +123,8 @@ class Copy:
             return self.environment
         # Without `CI`, some runners wait for changed files for ever.
         variables = {"CI": "true"} | provide_python(self.root, self.python, self.environment)
-        if self.has_read_only:
-            # An existing environment may have installed the operator's own clone, which lacks the change.
-            paths = (self.code, f"{self.code}/src", variables.get("PYTHONPATH"))
+        if self.read_only:
+            paths = (*list_import_roots(Path(self.code), self.read_only), variables.get("PYTHONPATH"))
             variables["PYTHONPATH"] = ":".join(filter(None, paths))
         return variables
 

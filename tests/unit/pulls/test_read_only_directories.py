@@ -2,11 +2,15 @@
 
 import pytest
 
-from node.config import SetupError, load
-from node.config.load import SYSTEM_STATE
+from aggregator.pulls.fix import Change, Checked, Fix, Resolver
+from node.config import SETTINGS, SetupError, load
+from node.config.load import SYSTEM_STATE, warn_of_command
 from node.config.read_only import list_private_paths, resolve_directories
 from node.pulls.doctor_read_only import _write_drop_in
+from node.pulls.tasks.fixing import _names_own_environment
+from node.sandbox.check import choose_version
 from node.sandbox.hidden_programs import explain_hidden
+from node.sandbox.inside.read_only import list_import_roots
 
 
 @pytest.fixture
@@ -79,6 +83,7 @@ def test_hidden_program_is_named_with_the_directory_that_it_needs(home):
         (f"tool {env}", f"tool: {env}: No such file or directory", [], f"add {env} to"),
         (f"cd {env}; bin/typo", f"sh: {env}/bin/typo: not found", [], ""),
         (f"{home}/.local/fix.sh", f"sh: {home}/.local/fix.sh: not found", [], "a directory of its own"),
+        ("runner", "sh: 1: runner: not found", [env / "bin"], f"add {base} to"),
         ("repair -p", "bash: line 1: repair: command not found", [], f"add {local} to"),
         (
             "make test",
@@ -107,3 +112,57 @@ def test_hidden_program_is_named_with_the_directory_that_it_needs(home):
     ]:
         why = explain_hidden(output, [("sh", "-c", command)], list(map(str, listed)), str(local))
         assert words in why if words else why == "", (command, why)
+
+
+@pytest.mark.parametrize(
+    ("file", "installed", "roots"),
+    [
+        ("src/shop/__init__.py", "import finder", [".", "src"]),
+        ("src/__init__.py", "/home/ann/shop", ["."]),
+        ("src/__init__.py", "/home/ann/shop/src", [".", "src"]),
+        ("shop/__init__.py", "/home/ann/shop", [".", "src"]),
+        (
+            "libs/core/python/shop.py",
+            "/home/ann/shop/libs/core/python",
+            [".", "src", "libs/core/python"],
+        ),
+    ],
+)
+def test_copy_takes_the_place_of_an_editable_installation(tmp_path, file, installed, roots):
+    code, pth = tmp_path / "copy", tmp_path / "env/lib/python3.12/site-packages/shop.pth"
+    for path in (code / file, pth):
+        path.parent.mkdir(parents=True)
+        path.write_text(f"{installed}\n")
+    assert list_import_roots(code, [str(tmp_path / "env")]) == [str(code / each) for each in roots]
+
+
+def test_check_that_names_a_listed_environment_needs_no_pinned_python():
+    for line, is_named in [
+        ("/opt/env/bin/pytest", True),
+        ("micromamba run -p /opt/env pytest", True),
+        ("PATH=/opt/env/bin:$PATH pytest", True),
+        ("WEIGHTS=/opt/env pytest", False),
+        ("pytest", False),
+    ]:
+        assert _names_own_environment([("sh", "-c", line)], ["/opt/env"]) == is_named, line
+
+
+def test_absolute_command_that_is_typed_as_one_word_gets_a_warning():
+    for word, count in [("/opt/env/bin/python -m pytest", 1), ("/opt/my env/bin/pytest", 0)]:
+        assert len(list(warn_of_command(SETTINGS["pulls.check"], [word]))) == count
+
+
+async def test_each_version_that_a_fixer_tries_gets_the_directories_and_the_other_pythons():
+    tried, blank = [], {"fixer": "test", "title": "", "reason": "", "check": ()}
+
+    def remake(version, _is_older):
+        return Fix(**blank, changes=(Change("requirements.txt", version.encode()),))
+
+    async def run(fix):
+        tried.append((fix.read_only, fix.other_pythons))
+        return Checked(True, False, (), "versions: v2.0 v1.0")
+
+    resolver = Resolver(command=("resolve",), remake=remake, first=True)
+    fix = Fix(**blank, resolver=resolver, read_only={"/opt/env": "/opt/env"}, other_pythons=("3.12",))
+    await choose_version(fix, run)
+    assert tried == [(fix.read_only, fix.other_pythons)] * 3

@@ -9,6 +9,8 @@ from node.api.words.digest import Line, write_digest
 from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, NARROW, cut, paint, safe, wrap
 
+_LONG_ENDING = 44  # columns
+
 
 def digest(cli: Cli, since: str = "") -> Answer:
     return Answer(cli.node.digest(since), _format_digest)
@@ -25,5 +27,10 @@ def _format_digest(found: Digest) -> str:
 def _fit(line: Line) -> str:
     text, ending = safe(restore(line.text)), line.ending and safe(restore(line.ending))
     if sys.stdout.isatty():
-        text = cut(text, max(shutil.get_terminal_size().columns - len(ending), NARROW))
+        columns = shutil.get_terminal_size().columns
+        room = max(columns - len(ending), NARROW)
+        # Long facts, such as several environments, get their own line instead of crowding out the title.
+        if len(text) > room and len(ending) > _LONG_ENDING:
+            return f"{cut(text, columns)}\n {ending}"
+        text = cut(text, room)
     return text + ending

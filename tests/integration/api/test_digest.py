@@ -259,3 +259,9 @@ async def test_a_terminal_shortens_titles_but_keeps_counts_and_issues(shop, monk
         "New: KeyError: 漢字 漢字 漢字 … (shop, 1 time, #1)",
         "Fixes to review: #12",
     ]
+    environments = ["production", "staging", "dev"]
+    error = replace(digest.worst[0], title="KeyError: 'price' in cart.total", environments=environments)
+    assert answer.text(replace(digest, worst=[error])).splitlines()[1:3] == [
+        "New: KeyError: 'price' in cart.total",
+        "  (shop in production, staging and 1 more, 1 time, #1)",
+    ]

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from aggregator.cluster.features import FEATURES, find_missing
-from aggregator.github import SIGN_ON, find_policy_remedy, needs_sign_on
+from aggregator.github import SIGN_ON, find_policy_remedy, lacks_permission, needs_sign_on
 from aggregator.issues.due.schedule import pending
 from aggregator.reason import Reason
 from aggregator.state import machine_name
@@ -24,6 +24,7 @@ JOIN_AGAIN = (
     "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
 )
 _SIGN_ON = f"{SIGN_ON}. The node notices a new login within a minute"
+_GRANT = "give the token the permission that it lacks, and then run `aggregator bundle --now`"
 TRY_AGAIN = "correct what GitHub objects to, and then run `aggregator bundle --now`"
 
 
@@ -84,6 +85,8 @@ async def find_refusals(services: Services) -> list[Finding]:
         )
         found = f"{trouble_text(repository, shown)}{where} (last attempt: {text})"
         remedy = _SIGN_ON if needs_sign_on(text) else find_policy_remedy(text)
+        if lacks_permission(text):
+            remedy = _GRANT
         findings.append(_problem(found, remedy or TRY_AGAIN, "issues"))
     return findings
 

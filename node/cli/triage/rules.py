@@ -67,9 +67,10 @@ def _hints(rule: Rule) -> Iterator[str]:
     if any(each.isdigit() or each in "/@" for each in rule.title):
         yield "Titles mask most numbers, paths and addresses, as in `order <n>`. Write * for them."
     if rule.title:
-        yield "A long title ends with …, and an outage has the rules of its errors' titles."
+        yield "--title cannot match the words after the … of a shortened title."
+        yield "For an outage, match the titles of its errors."
     if any(name and "*" not in name for name in (rule.service, rule.environment)):
-        yield "A service or environment needs its whole name, or a * for the rest."
+        yield "Give the whole name of the service or environment, or use *, as in 'stag*'."
     if any(mark in rule.service + rule.environment + rule.title for mark in (".*", "?", "|", "^")):
         yield "Only * is special. A condition is not a regular expression."
 

@@ -46,6 +46,13 @@ class AgentRun(NamedTuple):
     cents: int  # that it may cost
 
 
+class Absence(msgspec.Struct, frozen=True):
+    """The coding agent could not reach its model."""
+
+    since: Moment  # the first such attempt
+    tried: Moment  # the latest such attempt
+
+
 class MergedFix(msgspec.Struct, frozen=True):
     """It outlasts the counts of its error, and a later pull request for that error."""
 

@@ -36,7 +36,7 @@ from aggregator.state.declaration import (
 from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Cutoff
-from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
+from aggregator.state.fixes import Absence, AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
 from aggregator.state.invitations import InvitationUse
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.links import Beginning, Version
@@ -162,6 +162,8 @@ PULL = Declared("pull", OF_ISSUE, PullRecord)  # its pull request, written by th
 # the `why` of the waiting fix that an operator has approved
 APPROVE = Declared("approve", OF_ISSUE, str)
 SHOWN = Declared("shown", OF_ISSUE, ShownDiff)  # the last diff that waited for an approval
+# when the coding agent first and last failed to reach its model
+MODEL_AWAY = Declared("model-away", OF_ISSUE, Absence)
 # why the check of the coding agent cannot run there
 BROKEN_CHECK = Declared("broken-check", OF_REPOSITORY, BrokenCheck)
 # `comment-ID` or `review-ID`, repository: a person has asked for a fix, or for a change of it

@@ -5,13 +5,6 @@ from typing import Any, Literal
 import msgspec
 
 
-class Absence(msgspec.Struct, frozen=True):
-    """The coding agent could not reach its model. Both times are Unix seconds."""
-
-    since: int  # the first such attempt
-    tried: int  # the latest one
-
-
 class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """The pull request about one group, or why there is none.
 
@@ -50,7 +43,6 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     checks: Literal["", "green", "red"] = ""  # how they ended for the first time; empty: undecided
     why: str = ""
     after: int = 0
-    absence: Absence | None = None  # Nodes before 0.29.0 ignore it, and try again after a day.
     reopened: bool = False  # by a person, so we do not close it for its age
     releases: tuple[tuple[int, str], ...] = ()  # that failed before the merge, each with its user id
 

@@ -48,7 +48,10 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
     numbers = {record.number for record in records.values() if record.state in restraint.OPEN}
     fixers = {record.fixer for record in records.values()}
     paused = {fixer for fixer in fixers if why_paused(fixer, shared, repository, now)}
-    waiting = [group for group, each in records.items() if each.state == "waiting" or each.absence]
+    waiting = [group for group, record in records.items() if record.state == "waiting"]
+    waiting += [
+        group for group, place, _ in shared.items(kinds.MODEL_AWAY) if place == repository.lower()
+    ]
     taken = {group for group, each in records.items() if each.number or each.state == "assigned"}
     for group in dict.fromkeys((*waiting, *sorted(requested_groups(shared, repository)), *sorted(seen))):
         if group != canonical(shared, group) or taken & joined(shared, group):

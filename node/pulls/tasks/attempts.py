@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from aggregator.github import Issue, NotSent, ReadSample
 from aggregator.issues.task import FilingTask
 from aggregator.machines.wordings import match_wording
-from aggregator.pulls.agent.absence import is_retry_due, note_absence
+from aggregator.pulls.agent.absence import forget_absence, is_retry_due, read_absence, record_absence
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.agent.refusals import add_refusal, read_refusal
 from aggregator.pulls.checks import broken_check
@@ -29,8 +29,7 @@ from aggregator.records.hangs import is_hang
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, kinds
-from aggregator.state.fixes import BrokenCheck
-from aggregator.state.pull import Absence
+from aggregator.state.fixes import Absence, BrokenCheck
 from aggregator.text import truncate
 from node.config import SetupError
 from node.context import Context
@@ -89,8 +88,8 @@ class Attempts:
             return True
         if record and record.why and record.why == why_reverting(self._shared, fixing.repository, group):
             return True
-        if record and record.absence:
-            return not is_retry_due(record.absence, self._clock.now())
+        if record and (absence := read_absence(self._shared, group, fixing.repository)):
+            return not is_retry_due(absence, self._clock.now())
         return budget.has_run_today(self._shared, group, fixing.repository, self._clock.now())
 
     async def make(
@@ -202,7 +201,9 @@ class Attempts:
         if why := broken_check.why_hopeless(known, this, attempt.sample):
             return NoProposal(CANNOT_RUN + why, fix.fixer)
         fix = await self._add_history(attempt, fix)
-        before = shared.read(kinds.PULL, group, repository)
+        before = None if self._is_reset(attempt.task) else read_absence(shared, group, repository)
+        # If the node dies during this attempt, the model may have been paid, so the error must wait for a day.
+        await run(forget_absence(shared, group, repository))
         await run(budget.record_run(shared, group, repository, fixing.cost, now))
         proposal = await self._check(attempt, fix)
         if why := truncate(redact_public(proposal.checked.cannot_run), WHY_BYTES):
@@ -217,7 +218,8 @@ class Attempts:
         await run(broken_check.record_check(shared, repository, this))
         if is_away:
             why = truncate(describe_giving_up(proposal.checked), WHY_BYTES)
-            return NoProposal(why, fix.fixer, is_paused=True, absence=note_absence(before, now))
+            absence = await run(record_absence(group, repository, before, now))
+            return NoProposal(why, fix.fixer, is_paused=True, absence=absence)
         await self._show(attempt.task, fix, budget.RAN)
         return proposal
 

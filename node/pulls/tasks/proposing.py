@@ -8,14 +8,13 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 
 import structlog
-from msgspec.structs import replace
 
 from aggregator.github import Issue, Rejected, RemoveLabel
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
-from aggregator.pulls.agent.absence import has_lasted_a_day
+from aggregator.pulls.agent.absence import forget_absence, has_lasted_a_day
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing import copilot
@@ -39,7 +38,7 @@ from aggregator.pulls.rounds.revision import Briefing, read_merged_diff
 from aggregator.pulls.rounds.words import read_words
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
-from aggregator.state.pull import Absence
+from aggregator.state.fixes import Absence
 from aggregator.text import brief
 from node.clock import run_in_slices
 from node.pulls.tasks.attempts import NoProposal
@@ -165,8 +164,7 @@ class Proposer:
             text = "There is no new draft, because the issue was closed in the meantime."
             await self._drive(answer(self._shared, repository, requests, text, settings))
             self._seen.discard(place)
-            if (record := self._tools.record(*place)) and record.absence:  # This ends the retries.
-                await self._drive(save(group, repository, replace(record, absence=None)))
+            await self._drive(forget_absence(self._shared, group, repository))
             return False
         revise = briefing.revise if briefing else None
         made = await self._attempts.make(
@@ -262,7 +260,7 @@ class Proposer:
         """The issue gets no label. It gets a comment only if a person has asked for the fix, or after a day."""
         log.warning("cannot reach the coding agent's model", repository=task.repository, reason=why)
         why += f". The node tries again every {'day' if has_lasted_a_day(absence) else 'hour'}"
-        none = PullRecord("none", ENGINE, int(task.now), why=why, absence=absence)
+        none = PullRecord("none", ENGINE, int(task.now), why=why)
         if task.request or has_lasted_a_day(absence):
             await self._drive(explain(task, none, self._tools.filing))
         else:

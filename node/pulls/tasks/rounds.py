@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.github import EditIssue, Head, NotSent, ReadIssue, Rejected, try_ask
 from aggregator.issues.task import FilingTask
-from aggregator.pulls.agent.absence import is_retry_due
+from aggregator.pulls.agent.absence import is_retry_due, read_absence
 from aggregator.pulls.calls import ListPulls, Pull, ReadPull
 from aggregator.pulls.comments import approval
 from aggregator.pulls.comments.renew import LOST, describe_end, open_issue, renew, save_renewal
@@ -34,7 +34,6 @@ from aggregator.pulls.rounds.words import read_words
 from aggregator.reason import Reason
 from aggregator.redact import redact_public
 from aggregator.state.conversation import Round
-from aggregator.state.pull import Absence
 from aggregator.text import prose
 from node.ci.patterns import find_patterns_file, load_matchers
 from node.config import ConfigError
@@ -59,11 +58,7 @@ class Refusal(Exception):
 
 
 class _ModelAway(Exception):
-    """The automatic round could not reach its model, so it is repeated later."""
-
-    def __init__(self, why: str, absence: Absence) -> None:
-        super().__init__(why)
-        self.why, self.absence = why, absence
+    """The automatic round could not reach its model, so it is repeated later. The text is Markdown."""
 
 
 class RoundRunner:
@@ -82,9 +77,7 @@ class RoundRunner:
         except Refusal as refusal:
             await self._refuse(refusal.why, refusal.checked)
         except _ModelAway as away:
-            async with self._tools.lock:
-                await self._drive(update(dialogue.this, absence=away.absence))
-            await self._drive(dialogue.postpone(away.why))
+            await self._drive(dialogue.postpone(str(away)))
             await self._drive(dialogue.save(running=None))
         except Rejected as failure:
             if failure.stops and failure.reason is not Reason.FORBIDDEN:
@@ -153,7 +146,7 @@ class RoundRunner:
 
     async def _begin(self) -> None:
         dialogue, has_agent = self._dialogue, self._tools.has_agent(self._repository)
-        absence = dialogue.record.absence
+        absence = read_absence(self._tools.shared, self._group, self._repository)
         if absence and not dialogue.requests and not is_retry_due(absence, self._tools.clock.now()):
             return
         pull = await self._read_pull()
@@ -362,7 +355,7 @@ class RoundRunner:
             raise NotSent(Reason.NOT_ELECTED)
         # A person who has asked gets the reason as an answer, and can ask again.
         if isinstance(made, NoProposal) and made.absence and not dialogue.requests:
-            raise _ModelAway(prose(redact_public(made.why)), made.absence)
+            raise _ModelAway(prose(redact_public(made.why)))
         if isinstance(made, NoProposal):
             raise Refusal(prose(redact_public(made.why)))
         return made

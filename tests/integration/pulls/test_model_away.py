@@ -3,10 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.pulls.agent.absence import read_absence
 from aggregator.pulls.fix import Checked
 from aggregator.pulls.proposing.propose import MANUAL
+from tests.integration.github_world import SHOP
 from tests.integration.mender import mending
 from tests.integration.talker import DRAFT, Talker
+from tests.unit.factories import name
 
 HOUR = 3600
 UNREACHABLE = "openai/coder at gpu1:8000 cannot be reached (Connection refused)"
@@ -24,6 +27,10 @@ class Filer(Talker):
         if self.result:
             return replace(self.result, changes=fix.changes)
         return await super().check(fix, archive)
+
+    @property
+    def absence(self):
+        return read_absence(self.state.shared, name(1), SHOP)
 
     async def work_after(self, hours):
         self.clock.ahead += hours * HOUR
@@ -57,14 +64,14 @@ async def test_error_is_tried_hourly_for_a_day_and_then_daily_also_after_a_resta
     assert not any(cents for each in node.state.shared.decisions("agent") for _, cents in each.value)
     node.result = None
     await node.work_after(25)
-    assert (node.record().state, node.record().absence) == ("draft", None)
+    assert (node.record().state, node.absence) == ("draft", None)
 
 
 async def test_request_is_answered_at_once_and_a_closed_issue_ends_the_retries(node):
     await node.work(1)
     assert UNREACHABLE in await node.ask("/fix", 1)
     await node.act("close", state_reason="not_planned")
-    assert (await node.work_after(2), node.record().absence) == (2, None)
+    assert (await node.work_after(2), node.absence) == (2, None)
 
 
 async def test_wrong_key_is_reported_at_once(node):

@@ -116,16 +116,16 @@ def measure_ingest(rounds: int) -> str:
     missing = rsyslog.find_missing()
     for size, like, records, goal in LOADS:
         data = stream(like, records)
-        node, ceiling, syslog = [], [], []
+        node, ceiling, syslog = [], [], {queue: [] for queue in rsyslog.QUEUES if not missing}
         for _ in range(rounds):
             ceiling.append(against_ceiling(data, records))
             node.append(against_node(data, records))
-            if not missing:
-                syslog.append(rsyslog.against_rsyslog(len(data) // records, records))
+            for queue, rates in syslog.items():
+                rates.append(rsyslog.against_rsyslog(len(data) // records, records, queue))
         name = f"throughput, {size} records"
         compare(name, node, "a minimal receiver", ceiling, "/s", "0.6 or more")
-        if syslog:
-            compare(name, node, "rsyslog", syslog, "/s", f"{goal} or more")
+        for queue, rates in syslog.items():
+            compare(name, node, f"rsyslog, {queue} queue", rates, "/s", f"{goal} or more")
     return missing and f"The comparison with rsyslog needs {missing}."
 
 

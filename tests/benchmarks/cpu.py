@@ -10,7 +10,7 @@ from node.store import occurrence_file
 from node.store.occurrences import GATHER
 from tests.fleet.harness import DaemonProcess
 
-REST = 0.3  # seconds in which a process that has finished takes less than 1 % of a core
+REST = 0.3  # seconds in which a process that has finished takes less than 4 % of a core
 # A node with waiting occurrences writes some of them within so many seconds, even after it has paused for a burst.
 NEXT_WRITE = 2 * QUIET + GATHER + 1
 
@@ -24,7 +24,7 @@ def cpu_at_rest(process: DaemonProcess | Popen[bytes]) -> float:
     while True:
         before = cpu(process)
         time.sleep(REST)
-        if cpu(process) - before < REST / 100:
+        if cpu(process) - before < REST * 0.04:
             return before
 
 

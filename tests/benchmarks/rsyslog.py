@@ -3,7 +3,7 @@
 It runs with its own socket and files, in its own network namespace. The system's log and settings stay untouched.
 
 A C program sends one datagram for each message to `imuxsock`, with `max_dgram_qlen` at 512.
-The main queue is direct, because rsyslog is fastest on two cores if the thread that reads a message also writes it.
+With a direct queue, the thread that reads a message also writes it. Which queue is faster depends on the machine.
 """
 
 import os
@@ -24,11 +24,12 @@ NAMESPACE = (
 )
 CONFIG = """\
 global(workDirectory="{directory}" processInternalMessages="on")
-main_queue(queue.type="Direct")
+main_queue(queue.type="{queue}")
 module(load="imuxsock" SysSock.Use="off")
 input(type="imuxsock" Socket="{directory}/socket" RateLimit.Interval="0")
 if $inputname == "imuxsock" then action(type="omfile" file="{directory}/log" sync="off")
 """
+QUEUES = {"direct": "Direct", "default": "FixedArray"}
 WARM_UP = 2_000  # messages
 
 
@@ -58,7 +59,7 @@ def find_missing() -> str:
     return ""
 
 
-def against_rsyslog(size: int, records: int) -> float:
+def against_rsyslog(size: int, records: int, queue: str) -> float:
     """Messages of `size` bytes per second, until the last one is in the file."""
     message = ("<11>shop: " + "order could not be priced " * size)[:size]
     with tempfile.TemporaryDirectory() as directory:
@@ -68,7 +69,7 @@ def against_rsyslog(size: int, records: int) -> float:
         subprocess.run(
             ["cc", "-O2", "-o", sender, Path(__file__).with_name("rsyslog_sender.c")], check=True
         )
-        config.write_text(CONFIG.format(directory=directory))
+        config.write_text(CONFIG.format(directory=directory, queue=QUEUES[queue]))
         process = subprocess.Popen([*NAMESPACE, *find_command(), "-n", "-iNONE", "-f", config])
         try:
             wait(sock.exists)

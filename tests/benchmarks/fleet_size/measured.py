@@ -29,8 +29,8 @@ CONTENT = {
     "samples": "length(record)",
 }
 HURRIED = """\
-import runpy, node.app, aggregator.cluster.presence
-node.app.EXPIRE_EVERY = aggregator.cluster.presence.FirstSync.ALONE = 1.0
+import runpy, node.roles.full, aggregator.cluster.presence
+node.roles.full.EXPIRE_EVERY = aggregator.cluster.presence.FirstSync.ALONE = 1.0
 runpy.run_module("node", run_name="__main__")
 """
 

@@ -20,15 +20,12 @@ from aggregator.records.stamp import Stamp, add_stamp, date_lines, select_lines
 from aggregator.state.erasures import milliseconds
 from node.clock import Slice
 from node.config.schema import Client
-from node.ingest.defences.fair_queue import FairQueue
-from node.ingest.defences.sample_quota import DAY_BYTES, SampleQuota
+from node.ingest.defences.sample_quota import SampleQuota
 from node.ingest.known_errors import Reservoir
 from node.store.counts import CountStore
 from node.store.cutoffs import Obeyed
 from node.store.eraser import Eraser
 from node.store.store import SAMPLE_BYTES, Sample
-
-__all__ = ["DAY_BYTES", "FairQueue", "Sampler"]
 
 log = structlog.get_logger("ingest")
 

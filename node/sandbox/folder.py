@@ -17,7 +17,7 @@ from aggregator.pulls.fix import COMMITS
 from aggregator.reason import Reason
 from aggregator.state.provenance import LastChange
 from node.sandbox.check import MAX_ENTRIES, MAX_UNPACKED, TOO_LARGE
-from node.sandbox.runner import IGNORED
+from node.sandbox.inside.files import IGNORED
 from node.sandbox.start import SandboxError
 
 _PATCHES = 300  # files of one commit, as GitHub lists them

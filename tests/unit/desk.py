@@ -29,7 +29,7 @@ from aggregator.github import (
     Unsure,
 )
 from aggregator.issues.due.schedule import Schedule, next_run, unsettled
-from aggregator.issues.due.verdict import Knowledge, Policy
+from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.outages.finding import Outages
 from aggregator.issues.run import FilingRun, run

@@ -22,8 +22,8 @@ from aggregator.github import (
     Steps,
     ask,
 )
-from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.task import FilingTask, RetryState
+from aggregator.issues.text.content import Bundle
 from aggregator.pulls.calls import (
     AssignCopilot,
     CommitCheck,

@@ -23,12 +23,13 @@ from node.cluster import NetworkError
 from node.cluster.network import discovery
 from node.cluster.network.addressbook import SAVE_SECONDS, AddressBook
 from node.cluster.network.call import find_node
+from node.cluster.network.frames import MAX_PAYLOAD, Handler
 from node.cluster.network.host import TOPIC, Stack, check_port, open_stack
 from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import Links, PeerLink, Rule, accept_all
 from node.cluster.network.named_seeds import NamedSeed
 from node.cluster.network.overlay import Dialler, Overlay
-from node.cluster.network.requests import MAX_PAYLOAD, STRANGER_PAYLOAD, Answers, Handler, Questions
+from node.cluster.network.requests import STRANGER_PAYLOAD, Answers, Questions
 from node.cluster.network.settings import (
     NetworkSettings,
     NetworkStatistics,

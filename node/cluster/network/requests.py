@@ -16,33 +16,16 @@ from libp2p.network.stream.exceptions import StreamError
 
 from node.cluster import NetworkError
 from node.cluster.network.frames import (
-    HEAD,
     MAX_PAYLOAD,
     ByteStream,
     Handler,
     Status,
-    encode_frame,
     exchange_frames,
     read_frame,
     write_frame,
 )
 from node.cluster.network.links import Links
 from node.cluster.network.settings import NetworkStatistics, describe, library_id
-
-__all__ = [
-    "HEAD",
-    "MAX_PAYLOAD",
-    "STRANGER_PAYLOAD",
-    "Answers",
-    "Handler",
-    "Questions",
-    "Status",
-    "answer_question",
-    "encode_frame",
-    "read_frame",
-    "reset_stream",
-    "write_frame",
-]
 
 STRANGER_PAYLOAD = 64 * 1024  # bytes; a peer that is not a member yet only says hello
 STREAMS_PER_PEER = 16

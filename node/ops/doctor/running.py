@@ -3,8 +3,8 @@
 import dataclasses
 
 from node.api.fleet.health import find_alarms, find_fleet_problems, find_join_problems
+from node.api.fleet.own_status import find_losses
 from node.api.fleet.settings import find_setting_problems
-from node.api.queries import find_losses
 from node.api.schemas.status import Finding, RepositoryCheck
 from node.api.services import Services
 from node.config import Places

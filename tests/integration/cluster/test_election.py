@@ -21,7 +21,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Origin, Page, PageKey, write_body
 from aggregator.github import Call, CreateClaim, CreateIssue, ListIssues, NotSent, read_issue_marker
 from aggregator.issues.creating.election import ranked
-from aggregator.issues.due.verdict import Knowledge
+from aggregator.issues.knowledge import Knowledge
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, SharedState
 from node.cluster.service import Election

@@ -26,9 +26,9 @@ from aggregator.signature import s1
 from aggregator.steps import Slowly
 from node import clock
 from node.ingest import batcher, known_errors, messages, receiver, sockets
+from node.ingest.defences.fair_queue import FairQueue
 from node.ingest.known_errors import GENERATION, KnownErrors
 from node.ingest.receiver import HELD_BYTES
-from node.ingest.sampler import FairQueue
 from node.ingest.sockets import Peer, adopt, bind, peer_of
 from node.store.store import newest_samples
 from tests.hostile import ANSWER_BYTES, BAD, HELLO, ODD, SENT, SESSION, Bad, line, raw

@@ -8,8 +8,9 @@ import pytest
 
 from aggregator.counts.page import Origin
 from node.ingest import messages
+from node.ingest.defences.sample_quota import DAY_BYTES
 from node.ingest.known_errors import KnownErrors, Reservoir
-from node.ingest.sampler import DAY_BYTES, Sampler
+from node.ingest.sampler import Sampler
 from node.store.store import SAMPLE_BYTES
 
 NOISY, QUIET = 1000, 1001

@@ -17,9 +17,10 @@ from structlog.testing import capture_logs
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.due.verdict import Knowledge
+from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome
 from aggregator.notify import AGREEMENT, Event, notification
+from aggregator.notify.batch import ROOM_OF_USER
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 from node.cli.command import DONE, PROBLEM, USAGE, Cli, execute
@@ -29,7 +30,7 @@ from node.config import load
 from node.config.live import LiveSettings
 from node.config.values import Secret
 from node.context import Context
-from node.notify import ROOM_OF_USER, Notifier, find_targets, post, run_command
+from node.notify import Notifier, find_targets, post, run_command
 from node.notify import targets as delivery
 from node.store import Store, open_store
 from tests.integration.api.test_control import serving

@@ -10,8 +10,8 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call, Head, ReadHead, Unsure
-from aggregator.issues.due.verdict import bundle
 from aggregator.issues.task import Outcome
+from aggregator.issues.text.content import bundle
 from aggregator.pulls.calls import CreatePull, PushCommit, branch_of
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.proposing.propose import MANUAL

@@ -8,7 +8,7 @@ import pytest
 
 from aggregator.github import CreateClaim, CreateIssue, Failure, NotSent, Rejected
 from aggregator.issues.due.schedule import filing_tasks
-from aggregator.issues.due.verdict import Policy
+from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingTask
 from aggregator.reason import Reason
 from aggregator.steps import Slowly

@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.github import has_event, issue_marker
-from aggregator.issues.due.verdict import Policy
+from aggregator.issues.knowledge import Policy
 from aggregator.issues.text.render import read_status
 from aggregator.reason import Reason
 from aggregator.state import merge_subject

@@ -3,7 +3,8 @@
 import pytest
 
 from aggregator.github import read_issue_marker
-from aggregator.issues.due.verdict import Policy, find_issue, judge
+from aggregator.issues.due.verdict import judge
+from aggregator.issues.knowledge import Policy, find_issue
 from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from aggregator.state.outages import cover_of, members_of, outage_of

@@ -14,8 +14,8 @@ from aggregator.github import (
     issue_marker,
 )
 from aggregator.issues.creating.create import find_newer
-from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.task import FilingSettings, FilingTask
+from aggregator.issues.text.content import Bundle
 from aggregator.issues.triage.comments import (
     Command,
     NewComment,

@@ -14,7 +14,8 @@ from libp2p.custom_types import TProtocol
 from libp2p.host.exceptions import StreamFailure
 
 from node.cluster.network import Network, NetworkError, requests
-from node.cluster.network.requests import MAX_PAYLOAD, STREAMS_PER_PEER, Status
+from node.cluster.network.frames import MAX_PAYLOAD, Status
+from node.cluster.network.requests import STREAMS_PER_PEER
 from node.cluster.network.settings import library_id
 from tests.integration.network_fleet import (
     PATIENCE,

@@ -12,7 +12,7 @@ import pytest
 from aggregator.pulls.fix import Change, Fix, Load
 from node import sandbox
 from node.sandbox.folder import pack_folder
-from node.sandbox.runner import is_ignored
+from node.sandbox.inside.files import is_ignored
 from tests.fleet.package_index import package_index
 from tests.integration.programs import ROOT
 from tests.integration.projects import INDEX, changed_files, check_fix

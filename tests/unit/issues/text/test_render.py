@@ -10,9 +10,10 @@ from hypothesis import strategies as st
 
 from aggregator.counts.tally import Total
 from aggregator.github import read_issue_marker
-from aggregator.issues.due.verdict import Bundle, Related
+from aggregator.issues.bundles import Related
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
+from aggregator.issues.text.content import Bundle
 from aggregator.issues.text.render import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.traceback_text import request_and_task

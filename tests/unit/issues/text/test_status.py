@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from aggregator.counts.affected import pack
-from aggregator.issues.due.verdict import Bundle
+from aggregator.issues.text.content import Bundle
 from aggregator.issues.text.render import (
     BODY_CHARS,
     IssueStatus,

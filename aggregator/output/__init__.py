@@ -1,6 +1,6 @@
 """Reads what a command printed: its stack traces, and the line that says why it failed. Standard library only.
 
-A running `exec` loads these files after an upgrade, so they never move. Each topic begins with its first file:
+Each topic begins with its first file:
 
 - from bytes to a program's lines: lines, wrappers, prefixes
 - level and message: log_line, levels, formats, structured, kernel, databases, http_status

@@ -12,8 +12,6 @@ import msgspec
 
 from aggregator.state.check_ins import Name, Seconds
 
-JOB = "job"  # a released name; see `kinds.JOB`
-
 
 class Plan(NamedTuple):
     """When a job should run, as in its check-in."""

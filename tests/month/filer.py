@@ -5,12 +5,11 @@ import msgspec
 from aggregator import limits
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Scope
-from aggregator.ci.states.shared import CURSOR, WORKFLOW
 from aggregator.ci.watching.watch import Watch
 from aggregator.github import ReadSample
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
-from aggregator.state import is_valid_decision, is_well_formed
+from aggregator.state import is_valid_decision, is_well_formed, kinds
 from aggregator.state.ci import service_of
 from aggregator.steps import finish
 from tests.unit.desk import Desk
@@ -63,7 +62,7 @@ class Filer(Desk):
         assert is_well_formed(decision), decision
         assert is_valid_decision(decision), decision
         self.largest = max(self.largest, len(msgspec.msgpack.encode(decision)))
-        self.has_news |= kind not in (CURSOR, WORKFLOW)
+        self.has_news |= kind not in (kinds.CI_CURSOR.name, kinds.CI_WORKFLOW.name)
         super().rule(kind, subject, value)
 
     def _count(self, found) -> None:

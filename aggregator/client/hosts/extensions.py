@@ -2,8 +2,6 @@
 
 Cython gives a frame the relative path of its source, such as `pandas/_libs/index.pyx` or `depot/labels.py`. That path
 does not tell whose code it is, but the place where the module is installed does.
-
-This function is not in `capture`, because a program that was started before an upgrade may load today's `build`.
 """
 
 import sys

@@ -53,9 +53,7 @@ class Copy:
     def __init__(self, job: dict[str, Any], room: str, name: str, changes: list[dict[str, Any]]) -> None:
         self.memory: int = job["memory"]
         self.python: str = job["python"]
-        self.keywords = tuple(
-            job.get("keywords", ())
-        )  # a node that started before an upgrade sends none
+        self.keywords = tuple(job["keywords"])
         self.root, self.archive = Path(room, name), os.path.join(room, "archive")
         self.code, home, temporary = (str(self.root / each) for each in ("repository", "home", "tmp"))
         for folder in (self.code, home, temporary):

@@ -14,7 +14,7 @@ from libp2p.custom_types import TProtocol
 from libp2p.host.exceptions import StreamFailure
 
 from node.cluster.network import Network, NetworkError, requests
-from node.cluster.network.frames import MAX_PAYLOAD, Status
+from node.cluster.network.frames import MAX_PAYLOAD, Status, encode_frame
 from node.cluster.network.requests import STREAMS_PER_PEER
 from node.cluster.network.settings import library_id
 from tests.integration.network_fleet import (
@@ -78,7 +78,7 @@ async def test_only_members_get_several_answers_at_once(is_member: bool, expecte
     serve = requests.Answers(Mock(is_member=Mock(return_value=is_member)), Mock()).serve(ECHO, handle)
     async with trio.open_nursery() as nursery:
         for _ in range(5):
-            frame = io.BytesIO(requests.encode_frame(Status.REQUEST, b"hello"))
+            frame = io.BytesIO(encode_frame(Status.REQUEST, b"hello"))
             nursery.start_soon(serve, Mock(read=AsyncMock(side_effect=frame.read)))
         await trio.testing.wait_all_tasks_blocked()
         assert len(running) == expected
@@ -150,7 +150,7 @@ async def test_request_fails_with_its_link_and_the_next_one_reaches_the_restarte
         assert await bob.request(alice.peer_id, ECHO, b"2", PATIENCE) == b"2"
 
 
-DAMAGED = requests.encode_frame(Status.OK, b"hello")[:-1] + b"!"
+DAMAGED = encode_frame(Status.OK, b"hello")[:-1] + b"!"
 TOO_LARGE = b"\xff\xff\xff\xff\x01"
 
 

@@ -1,10 +1,9 @@
-"""Measures what a log call costs a program, beside an earlier release: `python -m tests.benchmarks.log_calls`.
+"""Measures what the library adds to the cost of a log call: `python -m tests.benchmarks.log_calls`.
 
-Three workers take turns: one without the library, one with the earlier release, and one with this checkout. Each logs
-to /dev/null, 20 frames deep, with a number in each message. The times are CPU times of all threads.
+A worker without the library and a worker with it take turns. Each logs to /dev/null, 20 frames deep, with a number in
+each message. The times are CPU times of all threads.
 """
 
-import argparse
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -13,7 +12,6 @@ from statistics import median
 from tests.benchmarks.sdk_port import node_with_port
 from tests.fleet.harness import ROOT
 from tests.integration.programs import environment
-from tests.releases import unpack_release
 
 WORKER = """
 import logging, os, sys, time
@@ -81,27 +79,21 @@ def time_turns(workers, name):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--before", default="88f5eb57", help="the commit to compare with")
-    earlier = unpack_release(parser.parse_args().before)
     with node_with_port() as (node, _), ExitStack() as stack:
         (script := node.directory / "worker.py").write_text(WORKER)
 
-        def start(source, **variables):
-            variables |= {"PYTHONPATH": str(source), "AGGREGATOR_SOCKET": str(node.socket)}
+        def start(**variables):
+            variables |= {"PYTHONPATH": str(ROOT), "AGGREGATOR_SOCKET": str(node.socket)}
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
             env = environment(node.directory, **variables)
             return stack.enter_context(subprocess.Popen([sys.executable, script], env=env, **pipes))
 
-        workers = [start(ROOT, AGGREGATOR_DISABLED="1"), start(earlier), start(ROOT)]
+        workers = [start(AGGREGATOR_DISABLED="1"), start()]
         added = {}
         for name in CALLS:
             turns = time_turns(workers, name)
-            added[name] = median(now - bare for bare, _, now in turns)
-            whole = median(now / before for _, before, now in turns)
-            print(
-                f"{name}: {whole:.2f} times the earlier cost; the library adds {added[name] * 1e6:.1f} µs"
-            )
+            added[name] = median(with_library - bare for bare, with_library in turns)
+            print(f"{name}: the library adds {added[name] * 1e6:.1f} µs")
         print(f"added to loguru / added to logging: {added['loguru_line'] / added['logging_line']:.2f}")
 
 

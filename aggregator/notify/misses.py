@@ -20,7 +20,7 @@ def is_silenced(group: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
 
 
 def choose_kind(is_repeat: bool, has_issue: bool, wanted: Container[str]) -> str:
-    """A kind of its own would not reach users who have listed their events, nor pass an older node."""
+    """A kind of its own would not reach users who have listed their events."""
     if is_repeat:
         return REGRESSION
     return FILED if has_issue and FIRST not in wanted else FIRST

@@ -1,7 +1,6 @@
 """Sends the digest once in the fleet. It is due until the decision `warned` records it, so a late node catches up.
 
-Both sides of a partition send it. A node before 0.25.0 does not know this kind of event, so it passes no
-digest to its targets.
+Both sides of a partition send it.
 """
 
 from collections.abc import Awaitable, Callable

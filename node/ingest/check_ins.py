@@ -1,7 +1,4 @@
-"""Reads, checks and redacts the check-ins of scheduled jobs, for all entrances.
-
-`exec` sends `hello` and `session` beside `check_in`, so an earlier release answers a hello and counts nothing.
-"""
+"""Reads, checks and redacts the check-ins of scheduled jobs, for all entrances."""
 
 from collections.abc import Callable
 from typing import Annotated, Literal

@@ -1,8 +1,4 @@
-"""Tells the node that a run of a scheduled job has ended.
-
-An earlier node would count an unknown message as a lost error. So a check-in also has the fields of a hello, which that
-node answers without storing anything.
-"""
+"""Tells the node that a run of a scheduled job has ended."""
 
 import contextlib
 import os
@@ -16,7 +12,7 @@ from aggregator.client.access import explain_denial
 from aggregator.client.connection import JsonLines, connect
 from aggregator.client.settings import Settings, read_variable, socket_paths, spool_directory, trim
 from aggregator.client.spool import replace_file
-from aggregator.client.transport import ANSWER_SECONDS, make_session
+from aggregator.client.transport import ANSWER_SECONDS
 from aggregator.redact import redact_text
 from aggregator.reporters.ending import name_job, name_program
 from aggregator.reporters.exec.time_zone import find_zone
@@ -25,7 +21,6 @@ from aggregator.reporters.job import name_command
 Map = dict[str, Any]
 
 EXAMPLES = {"every": "1d", "schedule": "'0 3 * * *'", "grace": "30m"}
-OLD_NODE = "this machine's node is too old to watch jobs: upgrade it"
 
 
 def check_in(
@@ -71,13 +66,13 @@ def find_mistake(expected: Mapping[str, str]) -> str:
 
 
 def _hand_over(job: Map, run: Map, settings: Settings) -> str:
-    frame = JsonLines().frame({"hello": 1, "session": make_session(), "check_in": job | run})
+    frame = JsonLines().frame({"check_in": job | run})
     answer = _ask(frame, settings)
     if "checked_in" in answer:
         return (
             f"schedule ignored: {answer['problem']}" if "problem" in answer else answer.get("note", "")
         )
-    problem = OLD_NODE if "hello" in answer else explain_denial(settings).removeprefix("aggregator: ")
+    problem = explain_denial(settings).removeprefix("aggregator: ")
     if settings.on_absent == "drop":
         return problem
     # Each run replaces the file of the run before, so a frequent job cannot fill the spool.

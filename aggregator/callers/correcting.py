@@ -14,7 +14,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state import Decision, SharedState, joined, kinds
 from aggregator.state.callers import MUTED_WITH, Caller, is_by_person, is_join, make_join_origin
 from aggregator.state.declaration import Change
 from aggregator.state.lookups import callers_of, find_link, list_merges, list_names
@@ -24,11 +24,7 @@ from aggregator.state.patterns import AUTOMATIC
 def write_caller(shared: SharedState, name: str, caller: Caller) -> list[Decision]:
     """The decisions that give this error `caller.head` as its head. An empty head separates it."""
     decisions = [shared.decide(*kinds.CALLER.change(name, value=caller), AUTOMATIC)]
-    decisions += _align_merges(shared, name, caller.head)
-    # A node of an earlier release reads the mute of the smallest name, which may be the caller's.
-    if caller.head and (mute := shared.read(kinds.MUTE, canonical(shared, caller.head))):
-        decisions += _override(shared, kinds.MUTE.change(name, value=mute))
-    return decisions
+    return decisions + _align_merges(shared, name, caller.head)
 
 
 def correct_caller(shared: SharedState, name: str) -> list[Decision]:
@@ -38,7 +34,9 @@ def correct_caller(shared: SharedState, name: str) -> list[Decision]:
     if caller and caller.head != head:
         return write_caller(shared, name, replace(caller, head=head))
     decisions = _align_merges(shared, name, head)
-    copy = shared.find(kinds.MUTE, name)
+    copy = shared.find(
+        kinds.MUTE, name
+    )  # Releases 0.28.0 and 0.29.0 copied the head's mute to each caller.
     if not head and copy and copy.value and is_join(copy):
         decisions += _withdraw_copied_mutes(shared, name)
     return decisions
@@ -84,7 +82,7 @@ def _has_own_order(shared: SharedState, name: str, head: str) -> bool:
 
 
 def _is_muted_with(shared: SharedState, mute: Mapping[str, object], head: str) -> bool:
-    """A node of an earlier release also mutes all names of a bug, but it does not name the head."""
+    """A mute that an earlier release has stored for all names of a bug does not name the head."""
     return bool(mute.get(MUTED_WITH) == head or mute == shared.read(kinds.MUTE, head))
 
 

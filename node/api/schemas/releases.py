@@ -113,13 +113,11 @@ class ReleaseVerdict(msgspec.Struct, frozen=True, kw_only=True):
     services: list[ServiceRelease] = []  # It is empty if the release has neither started nor failed.
     known_releases: list[str] = []  # If `services` is empty, this list has the latest releases.
     warnings: list[str] = []
-    against: str | None = (
-        None  # This is the baseline that was asked for. A node before version 0.10.0 omits it.
-    )
+    against: str = ""  # This is the baseline that was asked for.
     baseline: str = ""  # This is the baseline that was used, if the verdict is about one service.
     doubts: list[
         str
     ] = []  # These are the reasons why the counts allow no verdict. A failure overrides them.
-    expect_running: bool = False  # It repeats the request. A node before version 0.16.0 omits it.
+    expect_running: bool = False  # It repeats the request.
     reachable_nodes: list[str] = []  # These are the peer ids of other full nodes.
     elsewhere: list[ErrorElsewhere] = []  # These errors do not change the verdict.

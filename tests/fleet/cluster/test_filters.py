@@ -1,21 +1,16 @@
 """Filters on real nodes, of this release and of older releases."""
 
 import json
-import sys
 from contextlib import ExitStack
 
 import httpx
 import pytest
-from mcp.server.mcpserver.exceptions import ToolError
 
-from node.api.client import Refused
 from node.api.schemas.errors import ErrorFilter
 from node.cli.command import Cli
 from node.cli.errors.mcp import Tools
-from tests import forked
 from tests.fleet.fleet import PATIENCE, name
 from tests.fleet.machines import Machine, let_file, wait_for
-from tests.releases import unpack_release
 from tests.sender import error
 from tests.web.stage import web_process
 
@@ -28,14 +23,6 @@ def stack():
         yield stack
 
 
-def found_with_release(machine, release):
-    """Only the node runs the release. Later commands run today's code."""
-    today = machine.environment
-    machine.environment = today | {"PYTHONPATH": str(unpack_release(release))}
-    machine.found()
-    machine.environment = today
-
-
 def list_names(machine, *words):
     return [row["signature"] for row in json.loads(machine.run("errors", "--json", *words))]
 
@@ -46,33 +33,20 @@ def read_page(printed, **query):
         return browser.get(printed["address"].partition("?")[0], params=query)
 
 
-def test_older_node_never_gives_an_unfiltered_list_and_understands_below_threshold(tmp_path, stack):
-    old = Machine(tmp_path / "old", stack)
-    found_with_release(old, "91f20e29")
-    old.report_now([error(1, service="shop"), error(2, count=5)])
-    refusal = "the running node is too old to filter by assignee: restart the node"
-    for words in (["--assignee", "ann"], ["--json", "--assignee", "ann"], ["step", "Assignee:ann"]):
-        command = [sys.executable, "-m", "node.cli", "--config", str(old.config), "errors", *words]
-        done = forked.run(command, env=old.environment, cwd=old.directory)
-        assert (done.returncode, done.stdout) == (1, "")
-        assert refusal in " ".join(done.stderr.split())
+def test_each_interface_understands_below_threshold(tmp_path, stack):
+    machine = Machine(tmp_path / "node", stack).found()
+    machine.report_now([error(1, service="shop"), error(2, count=5)])
     for words in (["--state", "below-threshold"], ["--state", "new"], ["service:shop"]):
-        assert list_names(old, *words) == [name(1)]
-
-    tools = Tools(Cli(socket=old.control.socket))
-    assert name(1) in tools.search_errors(state="below-threshold")
-    with web_process(old) as printed:
+        assert list_names(machine, *words) == [name(1)]
+    assert name(1) in Tools(Cli(socket=machine.control.socket)).search_errors(state="below-threshold")
+    with web_process(machine) as printed:
         assert name(1) in read_page(printed, state="below-threshold").text
-        for query in ({"assignee": "ann"}, {"text": "assignee:ann"}):
-            assert refusal in read_page(printed, **query).text
-            with pytest.raises(ToolError, match=refusal):
-                tools.search_errors(**query)
 
 
-def test_node_filters_by_the_assignees_that_an_older_machine_has_read_on_github(tmp_path, stack, shop):
+def test_node_filters_by_the_assignees_that_another_machine_has_read_on_github(tmp_path, stack, shop):
     filer, reader = (Machine(tmp_path / each, stack) for each in ("filer", "reader"))
     let_file(filer, shop)
-    found_with_release(filer, "91f20e29")
+    filer.found()
     reader.join(filer.invite()).start()
     reader.wait_linked(filer)
     filer.report_now([error(1, count=3, context={"tags": {"order": "48213"}})])
@@ -98,19 +72,3 @@ def test_node_filters_by_the_assignees_that_an_older_machine_has_read_on_github(
     for login, count in {"alice": 1, "bob": 0}.items():
         listed = reader.run("occurrences", name(2), f"assignee:{login}", "--json")
         assert json.loads(listed)["matching"] == count
-
-
-def test_machine_that_shares_no_assignees_is_named(tmp_path, stack, shop):
-    filer, reader = (Machine(tmp_path / each, stack) for each in ("filer", "reader"))
-    let_file(filer, shop)
-    filer.environment["PYTHONPATH"] = str(unpack_release("125679bd"))
-    reader.join(filer.found().invite()).start()
-
-    def read_refusal():
-        try:
-            reader.control.search(ErrorFilter(assignee="alice"))
-        except Refused as refusal:
-            return str(refusal)
-        return ""  # The reader does not know the filer yet.
-
-    assert "too old to share their assignees: upgrade it" in wait_for(read_refusal)

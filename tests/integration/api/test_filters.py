@@ -1,12 +1,20 @@
 """The filters of the error list, and the words about a search that finds nothing."""
 
+from types import SimpleNamespace
+
 import pytest
+import trio
+from starlette.applications import Starlette
+from starlette.responses import JSONResponse
+from starlette.routing import Route
 
 from aggregator.state import Fact, FactKey, IssueState, merge_subject
 from aggregator.state.declaration import as_value
 from aggregator.state.triage import Assigned
-from node.api.schemas.errors import ErrorFilter
+from node.api.client import Refused
+from node.api.schemas.errors import FILTERS_HEADER, ErrorFilter
 from node.api.words.search import explain_no_match
+from tests.integration.api.test_control import serving
 from tests.integration.search_world import World
 from tests.integration.view import NOW, REPOSITORY
 from tests.unit.factories import name
@@ -105,3 +113,12 @@ async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own
 )
 async def test_empty_result_names_the_search_its_period_and_only_the_given_filters(world, wanted, text):
     assert explain_no_match(ErrorFilter(**wanted), await world.page(**wanted)) == text
+
+
+async def test_answer_of_a_node_that_has_ignored_a_filter_is_refused(tmp_path):
+    answer = JSONResponse([], headers={FILTERS_HEADER: "service,state"})
+    older = SimpleNamespace(application=Starlette(routes=[Route("/v1/errors", lambda _: answer)]))
+    async with serving(older, tmp_path / "control.sock") as client:
+        assert await trio.to_thread.run_sync(client.errors, ErrorFilter(service="shop")) == []
+        with pytest.raises(Refused, match="too old to filter by assignee: restart the node"):
+            await trio.to_thread.run_sync(client.errors, ErrorFilter(assignee="ann"))

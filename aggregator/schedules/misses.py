@@ -56,9 +56,9 @@ def is_counted(miss: Miss, group: str, history: History) -> bool:
     return summary is not None and summary.last >= miss.deadline
 
 
-def choose_judge(filers: Sequence[str], able: Collection[str]) -> str:
-    """The first filer whose release knows jobs. Without one, any node that all agree on."""
-    return next((peer for peer in filers if peer in able), min(able))
+def choose_judge(filers: Sequence[str], online: Collection[str]) -> str:
+    """The first filer. Without one, any node that all agree on."""
+    return filers[0] if filers else min(online)
 
 
 def group_of(job: ScheduledJob) -> str:

@@ -1,7 +1,6 @@
 """Finds the unresolved critical errors for the web page and the command line.
 
 A failure that stops work often occurs only once, so frequent errors bury it, and it leaves the list after a day.
-This module uses only the ordinary search, so it also works with an older node.
 """
 
 import time

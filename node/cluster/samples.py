@@ -53,10 +53,8 @@ class FindSample(msgspec.Struct, frozen=True, tag="find"):
     """
 
     ids: list[str]
-    hops: int = 0  # how often the question may be passed on
-    # Older nodes ignore these two. They would pass a question on in circles, so `hops` must stay small.
     search: int = 0  # random; a node answers each search once
-    reach: int = 0  # like `hops`
+    reach: int = 0  # how often a search may be passed on
 
 
 class KeepSample(msgspec.Struct, frozen=True, tag="keep"):
@@ -64,7 +62,7 @@ class KeepSample(msgspec.Struct, frozen=True, tag="keep"):
 
 
 class OfferSamples(msgspec.Struct, frozen=True, tag="offer"):
-    """Asks which of these samples the other node lacks. Version 0.1.0 does not answer."""
+    """Asks which of these samples the other node lacks."""
 
     ids: list[str]
     sources: list[str] = []  # the name of each one's source: any sample of that will do
@@ -138,14 +136,12 @@ class SampleExchange:
             if len(held) < BACKLOG_OFFERED / 2:
                 return
 
-    async def offer(
-        self, sources: Mapping[str, Key] | Sequence[str] = (), *, ids: Sequence[str] = ()
-    ) -> None:
-        """Copy those of these samples whose source the best keeper lacks. `sources`: by id, or only the ids."""
-        ids, keepers = list(sources or ids)[:OFFERED], self.find_keepers()[:1]
+    async def offer(self, sources: Mapping[str, Key]) -> None:
+        """Copy those of these samples whose source the best keeper lacks. `sources` has the source of each id."""
+        ids, keepers = list(sources)[:OFFERED], self.find_keepers()[:1]
         if not ids or not keepers:
             return
-        names = [name_source(sources[each]) for each in ids] if isinstance(sources, Mapping) else []
+        names = [name_source(sources[each]) for each in ids]
         for name in await self._ask_lacking(keepers[0], OfferSamples(ids, names)) or ():
             if not await self._copy(name, keepers):
                 return
@@ -204,12 +200,10 @@ class SampleExchange:
         if question.search:
             _remember(self._searches, question.search, None)
         record = await self._store.read(lambda db: _find_record(db, question.ids))
-        reach = min(question.reach, REACH) if question.search else min(question.hops, 1)
+        reach = min(question.reach, REACH) if question.search else 0
         if record or reach <= 0:
             return record
-        return await self._ask_all(
-            FindSample(question.ids, 0, question.search, reach - 1), asked_by=peer
-        )
+        return await self._ask_all(FindSample(question.ids, question.search, reach - 1), asked_by=peer)
 
     async def _search(self, names: list[str]) -> bytes:
         """Ask the whole fleet. If that has failed lately, ask only the neighbours and theirs."""
@@ -217,8 +211,8 @@ class SampleExchange:
         _remember(self._searches, search, None)
         until, pause = self._failed.get(subject, (0.0, 0.0))
         if pause and trio.current_time() < until:
-            return await self._ask_all(FindSample(names, 1, search, 1))
-        found = await self._ask_all(FindSample(names, 1, search, REACH))
+            return await self._ask_all(FindSample(names, search, 1))
+        found = await self._ask_all(FindSample(names, search, REACH))
         if not found:
             pause = min(2 * pause or FIRST_PAUSE, LONGEST_PAUSE)
             _remember(self._failed, subject, (trio.current_time() + pause, pause))

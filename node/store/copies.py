@@ -1,7 +1,7 @@
 """Copies of other nodes' samples, and the choice of a sample. A *source* is a signature, a service and a user.
 
 A node holds one copy for each source. A sample has two names: its id, and the name of its source, which stands for the
-newest sample of that source. Both are strings, so older nodes pass on a question for either.
+newest sample of that source.
 """
 
 import json

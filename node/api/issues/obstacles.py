@@ -69,7 +69,7 @@ def _find_missing(cluster: "Cluster") -> Iterable[tuple[str, str, str]]:
             yield repository, filer["peer"], "paused"
         elif filer["peer"] in absences:
             yield repository, filer["peer"], why_absent(filer["peer"])
-    for peer in sorted(absences.keys() & seen.keys()):  # standbys, and filers of earlier releases
+    for peer in sorted(absences.keys() & seen.keys()):  # standbys
         for name in () if absences[peer].former else seen[peer].presence.candidate:
             yield name.lower(), peer, why_absent(peer)
 

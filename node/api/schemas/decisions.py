@@ -9,7 +9,7 @@ from node.api.schemas.errors import IssueRef
 from node.api.schemas.patterns import PatternRow
 from node.upgrade.fields import OldRuled
 
-USER_HEADER = "aggregator-user"  # who gives a command; older nodes would refuse a further field
+USER_HEADER = "aggregator-user"  # who gives a command
 
 
 class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):

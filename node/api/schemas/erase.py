@@ -25,7 +25,7 @@ class Erased(msgspec.Struct, frozen=True, kw_only=True):
     upgrade_copies: list[str]  # the files of this machine that are deleted
     other_files: list[str]  # of this machine, which stay and may have samples
     in_fleet: bool = False
-    too_old: list[str] = []  # machines that keep their samples until they are upgraded
+    too_old: list[str] = []  # light nodes that keep their samples until they are upgraded
     absent: list[str] = []  # full nodes that obey when they return
     light: int = 0  # machines that obey with their next call
     unfinished: str = ""  # why this machine's files are not clean yet

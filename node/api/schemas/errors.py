@@ -47,7 +47,7 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
     new_since: str = ""
 
     def __post_init__(self) -> None:
-        # Rows have the old words, and an older node understands no others.
+        # Rows have the words that JSON uses.
         msgspec.structs.force_setattr(self, "state", spell_states(self.state, old=True))
 
     def list_filters(self) -> list[str]:
@@ -155,7 +155,7 @@ class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     repositories: list[str] = []  # that get the issues of the fleet
     reach: Reach | None = None  # if the text was searched in occurrences
     lookback: int = 86_400  # The list covers this many seconds unless the filter has `since` or `text`.
-    # The node repeats this field of the filter if it was given. An older node ignores the field.
+    # The node repeats this field of the filter if it was given.
     new_since: str | msgspec.UnsetType = msgspec.UNSET
 
 

@@ -40,7 +40,7 @@ class Reach(msgspec.Struct, frozen=True):
     """The full nodes whose occurrences are missing in an answer."""
 
     silent: list[str] = []  # host names; they are stopped, or did not answer in time
-    outdated: list[str] = []  # their release keeps none
+    outdated: list[str] = []  # always empty
     unnamed: int = 0  # further ones of both kinds
     unasked: int = 0  # only neighbours were asked, and so many other nodes are online
 

@@ -39,5 +39,5 @@ class RuleAdded(msgspec.Struct, frozen=True, kw_only=True):
     matches: int  # errors of the lookback; merged errors count as one
     at_least: bool = False  # `matches` is a lower bound
     titles: dict[str, str] = {}  # of the most important matches, by group
-    outdated: list[str] = []  # machines that ignore rules
+    outdated: list[str] = []  # always empty
     missing_chats: list[str] = []  # no machine that is online has an address for them

@@ -65,7 +65,7 @@ def deed_text(deed: Deed) -> str:
 
 
 def with_author(shared: SharedState, row: DecisionRow) -> DecisionRow:
-    """A decision that is in force, with the time and person of its command. An older node records neither."""
+    """A decision that is in force, with the time and person of its command. Early releases stored neither."""
     action = "merge" if row.kind == kinds.PATTERN.name and not row.value.get("split") else row.kind
     names = row.subject.split(" ")
     if row.kind == kinds.MERGE.name:

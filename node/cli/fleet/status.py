@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from aggregator import limits
 from aggregator.reason import Reason
 from aggregator.text import plural
-from node.api.client import Refused
 from node.api.schemas.errors import Listed
 from node.api.schemas.fleet import Leading, LightRow
 from node.api.schemas.status import NOT_JOINED, UNREADABLE_SPOOL, DeliveryStatus, Status
@@ -212,10 +211,7 @@ def machines(cli: Cli, all: bool = False, light: bool = False) -> Answer:
 
 def _faults_part(cli: Cli) -> str:
     """It names every faulty machine, because the table above omits light nodes."""
-    try:
-        faults = cli.node.faults()
-    except Refused:  # The node still runs an earlier release.
-        return ""
+    faults = cli.node.faults()
     if not faults:
         return ""
     rows = [
@@ -233,10 +229,7 @@ def _faults_part(cli: Cli) -> str:
 
 def light_part(cli: Cli, all: bool) -> str:
     """Follows the table of full nodes."""
-    try:
-        light = cli.node.light_summary()
-    except Refused:  # the node still runs an earlier release
-        return ""
+    light = cli.node.light_summary()
     if not light.machines:
         return ""
     summary = "\n".join(wrap(f"{light_text(light)}.", 0))

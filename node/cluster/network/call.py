@@ -3,7 +3,7 @@
 A name may stand for several machines, and some of them may be dead, frozen or busy. So a call tries them in random
 order, starts the next when one fails or is slow, and keeps the first that completes its handshake.
 
-In multistream-select, the caller proposes `PROTOCOL` in place of `/noise`; an older node answers `na`. After the
+In multistream-select, the caller proposes `PROTOCOL` in place of `/noise`; a node before 0.3.0 answers `na`. After the
 byte `HAS_PLACE`, the caller begins libp2p's Noise handshake. Frames run directly on that session, without yamux.
 """
 

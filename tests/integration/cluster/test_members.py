@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, NamedTuple
+from unittest.mock import AsyncMock
 
 import trio
 
@@ -116,7 +117,7 @@ class Situation:
             neighbours=lambda: [link.peer_id for link in self.links],
             rotation=rotation,
             make_presence=lambda: Presence(incarnation="r", at=NOW, version="1.2"),
-            answers_directly=lambda _peer: False,
+            direct=SimpleNamespace(ask=AsyncMock(side_effect=OSError)),
             attendance=Attendance(context, self.replica, network, None),
         )
 

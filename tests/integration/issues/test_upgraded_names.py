@@ -262,15 +262,15 @@ async def test_refactoring_after_an_upgrade_is_linked_and_ends_if_one_release_ha
     assert (node.continued(moved), node.continued(NEW)) == (None, SMALL)
 
 
-async def test_node_that_has_not_heard_its_fleet_neither_links_nor_files_nor_judges(node):
+async def test_node_that_has_not_synced_neither_links_nor_files_nor_judges(node):
     await node.send_as(SMALL)
     await node.order("mute", SMALL)
-    node.is_heard = False
+    node.has_synced = False
     await node.upgrade()
     await node.deploy("1.1")
     await node.file()
     assert (node.continued(), node.open(), (await node.check("1.1")).passed) == (None, [], None)
-    node.is_heard = True
+    node.has_synced = True
     assert (await node.check("1.1")).passed
 
 

@@ -146,9 +146,9 @@ def test_jobs_that_differ_in_a_digit_have_their_own_names_and_titles():
     assert signed[1].group == "s1-374541abf99ef38e2dbbec93a0866528"
 
 
-def test_filer_of_an_older_release_does_not_judge():
-    assert choose_judge(["old", "b"], {"a", "b"}) == "b"
-    assert choose_judge(["old"], {"a", "b"}) == "a"
+def test_first_filer_or_else_the_first_node_judges():
+    assert choose_judge(["b", "a"], {"a", "b"}) == "b"
+    assert choose_judge([], {"a", "b"}) == "a"
 
 
 def test_two_commands_under_one_name_get_a_warning():

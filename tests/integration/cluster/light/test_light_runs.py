@@ -19,27 +19,26 @@ def list_reports(node):
     return [each for request in node.requests for each in request.runs]
 
 
-async def test_runs_go_to_the_only_upgraded_node_every_minute_and_at_a_stop(autojump_clock, make_fleet):
-    fleet = make_fleet(4)
-    upgraded, *old = fleet.nodes
-    upgraded.receipt["runs"] = RunAdvice(is_watched=True)
+async def test_runs_are_reported_every_minute_and_at_a_stop(autojump_clock, make_fleet):
+    fleet = make_fleet(1)
+    (node,) = fleet.nodes
+    node.receipt["runs"] = RunAdvice(is_watched=True)
     async with fleet.running() as sender:
         program = await run_program(fleet, sender, 600)
     sender.on_programs([program._replace(is_running=False)])
     await sender.finish(trio.current_time() + 10)
-    *running, last = list_reports(upgraded)
+    *running, last = list_reports(node)
     assert 10 <= len(running) <= 15
     assert {(each.service, each.is_running) for each in running} == {("shop", True)}
     assert not last.is_running
-    assert all(len(list_reports(node)) <= 1 for node in old)
 
 
-async def test_a_fleet_of_older_nodes_gets_few_calls(autojump_clock, make_fleet):
+async def test_full_nodes_that_ignore_runs_get_one_call(autojump_clock, make_fleet):
     fleet = make_fleet(2)
     async with fleet.running() as sender:
         await run_program(fleet, sender, 600)
         assert sender.status().trouble is None
-    assert len(fleet.dialled) == 3
+    assert len(fleet.dialled) == 1
 
 
 async def test_a_new_release_is_retried_until_a_node_answers(autojump_clock, make_fleet):

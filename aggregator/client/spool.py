@@ -150,7 +150,7 @@ def is_taken(path: str) -> bool:
 
 def create_probe(directory: str) -> str:
     """Return the path of a new empty file, which a node deletes when it reads the directory. Raises `OSError`."""
-    # Nodes of earlier releases also delete an empty check-in, and count nothing.
+    # The node deletes an empty check-in, and counts nothing.
     name = f"{os.urandom(16).hex()}.check-in"
     _publish_file(directory, name, b"")
     return os.path.join(directory, name)

@@ -4,11 +4,11 @@ An invitation is one line of text with which machines join the fleet:
 
     ea1_ + base64url(MessagePack of a `Token` + signature of the fleet key over it)
 
-Earlier releases refuse unlimited uses. Such an invitation begins with `ea2_`, so that they ask for an upgrade. Its
-`Token` is a map, which may grow: a reader ignores unknown fields, and asks for an upgrade if it cannot use the others.
-The first field must stay `name`, because redaction recognises the line by it. Two forms lack a field that 78dc6cca
-needs, so that release asks for an upgrade, too: a light invitation has `light` in place of `marker_key`. And if an
-address has no peer id, the field `addresses` is called `seeds`.
+An invitation with unlimited uses, or with an address that has no peer id, begins with `ea2_`. Its `Token` is a map,
+which may grow: a reader ignores unknown fields, and asks for an upgrade if it cannot use the others. The first field
+must stay `name`, because redaction recognises the line by it. A light invitation has `light` in place of `marker_key`.
+If an address has no peer id, the field `addresses` is called `seeds`. Invitations stay in images for months, and light
+nodes of every release read them, so both forms must stay.
 
 It holds everything that a new node must know, also secrets: treat it like a password until it expires or is used up.
 The signature covers every byte, so a damaged line is refused as a whole. White space is ignored, because terminals and
@@ -131,7 +131,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     marker_key: Key | None  # a light node gets none
     length: Annotated[int, msgspec.Meta(ge=1, le=86_400)]  # seconds of a window
     addresses: Annotated[list[str], msgspec.Meta(max_length=ADDRESSES)]
-    successions: Successions = []  # left out if empty, because 1705ea18 refuses the field
+    successions: Successions = []  # An `ea1_` invitation omits this field if it is empty.
 
     @property
     def fleet(self) -> bytes:

@@ -113,7 +113,7 @@ def read_tags(record: ErrorRecord) -> dict[str, str]:
 def read_version_tags(record: ErrorRecord, tags: Mapping[str, str]) -> dict[str, str]:
     """The versions of the GPU driver and of the first packages, as tags such as `packages.torch`.
 
-    They get only the room that the program's `tags` leave, because older nodes refuse an occurrence with more tags.
+    They get only the room that the program's `tags` leave, because other nodes refuse an occurrence with more tags.
     """
     driver = select_machine_facts(record.machine_facts).get("gpu_driver")
     versions = {"gpu_driver": driver} if driver else {}

@@ -1,7 +1,7 @@
 """The date and names of a sample, by which any node can tell whether an order has erased it.
 
-The stamp is a further field in the stored record. Earlier releases ignore it, and pass it on with the other bytes.
-The version that has named the sample is a field of its own, because earlier releases refuse a longer stamp.
+The stamp is a further field in the stored record. The version that has named the sample is a field of its own,
+because samples before 0.27.0 lack it.
 
 A program sends its last log lines with each error, so a new record may repeat the lines of an erased one. Therefore a
 sample is as old as its oldest line.

@@ -19,7 +19,7 @@ STATES = {
     "resolved": "was marked as fixed or its issue was closed, and has not returned",
     "active": "is neither resolved nor muted",
 }
-# JSON and older nodes use these words. People mistake `new` for "first seen recently", so we only accept it.
+# JSON uses these words. People mistake `new` for "first seen recently", so we only accept it.
 OLD_STATES = {"new": "below-threshold"}
 
 

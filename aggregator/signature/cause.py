@@ -9,7 +9,7 @@ A signature contains the callers and masks the host. A cause does the opposite. 
 The cause of a machine's fault is its kind, so five machines with a GPU fault form an outage.
 
 An error of a browser extension shares its cause with no other error. Its hash has a mark, by which every node knows
-from the counts alone that the error gets no issue. Older nodes store and forward that hash like any other.
+from the counts alone that the error gets no issue.
 
 Only a hash of a cause is shared. Like a signature, it is made of redacted text, so a sample has the cause of its
 record.

@@ -22,9 +22,7 @@ class Cursor(msgspec.Struct, frozen=True):
     newest: int = 0  # id of a run
     at: int = 0  # attempts that ended before this were read, except those of `unfinished`
     unfinished: tuple[tuple[int, int], ...] = ()  # id of a run, and its attempts that were read
-    counted: tuple[
-        int, ...
-    ] = ()  # ids of the latest failed jobs of unfinished runs; earlier releases drop it
+    counted: tuple[int, ...] = ()  # ids of the latest failed jobs of unfinished runs
     gap: tuple[int, int] | None = None  # the runs between these ids are unread, because a page failed
     history: int = 0  # the first poll did not get to the runs below this id
 
@@ -139,7 +137,7 @@ class CiError(msgspec.Struct, frozen=True):
     jobs: tuple[tuple[int, str], ...] = ()  # id and name of its first failed jobs
     more_jobs: int = 0
     green_run: int = 0  # id of the run that ended it
-    # Earlier releases lack the rest, and drop it when they write.
+    # A value that an earlier release has stored lacks the following fields.
     spots: dict[str, Spot] = {}  # by key of a job
     passed_run: int = 0  # id of the run after which no job was red
     cause: str = ""  # the test or reason in its name, under which its other tests are counted

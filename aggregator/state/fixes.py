@@ -15,7 +15,7 @@ class FixRequest(msgspec.Struct, frozen=True):
     at: Moment  # of the first request
     event: int = 0  # GitHub's id of the last labelling that was carried out
     count: int = 1
-    # These two describe a CI failure at the latest request. Releases before 0.7.0 ignore them.
+    # These two describe a CI failure at the latest request. Requests from before 0.7.0 lack them.
     branch: str = ""  # The fix changes this branch. It is empty for the default branch.
     turn: int = 0  # The branch holds only while `CiError.turn` has this value.
 

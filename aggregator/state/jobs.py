@@ -54,7 +54,7 @@ class ScheduledJob(msgspec.Struct, frozen=True):
     miss: Miss = Miss()  # the latest
     former: Plan = Plan()  # the schedule before `plan`
     alternated: Seconds = 0  # when the schedule last changed back to the former one
-    failure: JobRun = JobRun()  # the latest run that failed; an earlier release drops this field
+    failure: JobRun = JobRun()  # the latest run that failed
 
     @property
     def seen(self) -> int:

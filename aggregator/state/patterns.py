@@ -4,8 +4,7 @@ A pattern's name sorts before every signature. So it stays the canonical name of
 of an operator's pattern also sorts before that of a learned one, which may join it.
 
 An open pattern has no `*`, and matches all messages with its beginning. Its `frames` end with a number, which
-`free_text.make_open` explains. Earlier releases store an open pattern and follow its merges, but they match no message
-with it, because no stack trace has such a hash.
+`free_text.make_open` explains.
 """
 
 from collections.abc import Iterator

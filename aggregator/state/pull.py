@@ -1,4 +1,4 @@
-"""The value of a `pull` decision. Version 0.1.0 refuses further fields and states, so those need a new kind."""
+"""The value of a `pull` decision. Other nodes refuse further fields and states, so those need a new kind."""
 
 from typing import Any, Literal
 

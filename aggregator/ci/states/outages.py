@@ -24,7 +24,7 @@ from aggregator.state.ci import HIT_CHARS, CiError, CiOutage, Hit, Occurrence
 HOUR = 3_600  # seconds
 TOGETHER = 30  # seconds between the starts of the runs of one push
 ENOUGH = 3  # workflows
-NO_WORKFLOW = "outage"  # not empty, because earlier releases must find the status line of its issue
+NO_WORKFLOW = "outage"  # The status line of an outage's issue stores this word as its workflow.
 # These keep an outage within the size of one decision.
 ONSETS, HITS, ATTEMPTS, NAME_BYTES, SOURCE_BYTES = 4, 25, 60, 36, 100
 

@@ -30,7 +30,7 @@ from aggregator.redact.assignments import may_name_secret
 from aggregator.redact.shapes import find_shapes, hide_shapes
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
-KEPT_FILES = 128  # An account with more files removes old ones, because older nodes never do.
+KEPT_FILES = 128  # An account with more files removes old ones, in case no node does.
 _DAY = 86_400
 READ_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
 _WRITE_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK

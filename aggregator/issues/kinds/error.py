@@ -69,7 +69,7 @@ class ErrorIssue(IssueKind):
         if not is_refiled and has_only_extension_errors(signatures, known):
             return Reason.BROWSER_EXTENSION
         dropped_at = _dropped_at(known.shared, group, is_refiled)
-        # A rule also holds for an error that was due before, or that an older node has made due.
+        # A rule also holds for an error that was due before the rule existed.
         is_pending = was_due and not is_ruled(signatures, known, counts)
         if is_pending and not dropped_at:
             return Reason.DUE

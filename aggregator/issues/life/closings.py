@@ -174,7 +174,9 @@ def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:
         return "fixed"
     filed = case.filed
     if filed.suppressed(case.group) == Reason.NOT_PLANNED.name and not filed.closing(case.group):
-        return "declined"  # an older node has checked the rights, and the person may have left since
+        return (
+            "declined"  # An earlier release has checked the rights, and the person may have left since.
+        )
     return "declined" if (yield from may_triage(case, issue, issue.closed_by)) else "fixed"
 
 

@@ -95,7 +95,7 @@ def promises_end(ending: Ending, evidence: Evidence) -> bool:
         return False
     if closing is None or closing.meaning == "fixed":
         return True
-    # Filers up to version 0.18.2 record an app's closing as automatic, even if it has merged our pull request.
+    # Releases up to 0.18.2 stored an app's closing as automatic, even if it had merged our pull request.
     return closing.reason == "completed" and bool(evidence.unfixed) and not closing.stale
 
 

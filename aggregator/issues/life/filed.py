@@ -40,7 +40,7 @@ class FiledIssue(NamedTuple):
     group: str
     generation: int
     number: int
-    since: float  # Unix seconds: when GitHub created it. Older nodes record when their run began
+    since: float  # Unix seconds: when GitHub created it. Early releases stored when their run began
 
     def matches(self, issue: Issue, login: str) -> bool:
         """Whether the issue that GitHub shows under this number is the one that was filed."""

@@ -1,7 +1,7 @@
 """The sentence at the end of an issue's first line that names a newer release without the error.
 
 The hidden status holds a *mark* of each named release, which is a short hash. So the list of issues shows whether the
-sentence is up to date. An older filer that rewrites the line drops both the sentence and the marks.
+sentence is up to date.
 """
 
 import re

@@ -27,7 +27,6 @@ _ISSUE = re.compile(
 
 
 def mute_until(moment: float) -> Mute:
-    """Older nodes take this for a mute without an end, until a newer one withdraws it."""
     return {**FOREVER, "ends": math.ceil(moment)}
 
 
@@ -41,7 +40,6 @@ def end_of(mute: Any) -> int:
 
 
 def with_reason(mute: Mute, reason: str) -> Mute:
-    """Older nodes ignore the reason."""
     reason = _DASH.sub("", reason.strip())
     return {**mute, "reason": truncate(redact_public(reason), REASON_BYTES)} if reason else mute
 

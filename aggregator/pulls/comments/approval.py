@@ -76,7 +76,7 @@ def find_asked(shared: SharedState, group: str, repository: str) -> ShownDiff | 
     record = shared.read(kinds.PULL, group, repository) or PullRecord("none")
     shown = read_shown(shared, group, repository)
     if record.state == "waiting" and not record.after:
-        # Version 0.2.0 records no request.
+        # A fix that has waited since 0.2.0 has no stored request.
         return shown if shown and shown.why == record.why else ShownDiff(record.why, issue=0)
     if shown and shown.why and record.state in OPEN:
         return shown if (shown.pull, shown.head) == (record.number, record.head) else None

@@ -27,7 +27,7 @@ def save_standing(group: str, repository: str, standing: Standing) -> Steps[None
 
 
 def standing_of(record: PullRecord, stored: Standing) -> Standing:
-    """The part of `stored` that still holds. A filer of an earlier release changes only the record."""
+    """The part of `stored` that still holds. An earlier release may have changed only the record."""
     is_outdated = record.state == "ready" and stored.is_blocked
     if record.state not in OPEN or stored.number != record.number or is_outdated:
         return Standing(record.number, checks="red" if record.state == "failed" else record.checks)

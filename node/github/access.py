@@ -21,7 +21,7 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.github import Call, Failure, NotSent, OldFile, Rejected, lacks_permission
+from aggregator.github import Call, Failure, NotSent, Rejected, lacks_permission
 from aggregator.issues.creating.election import Troubles
 from aggregator.issues.creating.refusals import Refusals
 from aggregator.issues.task import Outcome
@@ -66,7 +66,7 @@ PLACES = {
 
 
 class GitHub(Session):
-    """`with_lanes`: polls and downloads leave `client` to filing.
+    """`with_lanes`: polls and downloads use the session `polls`, and leave `client` to filing.
 
     Lists of runs are the slowest requests. They have their own lane, so that logs and commands do not wait for them.
     """
@@ -82,11 +82,11 @@ class GitHub(Session):
         super().__init__(client, clock, public)
         # GitHub last answered 403 or 404 for these repositories, which are in lower case.
         self.denied = set[str]()
-        self._runs, self._polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
+        self._runs, self.polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
         optional = self.open_lane() if with_lanes else self
         optional_lists = self.open_lane() if with_lanes else self
         self._lane_of: dict[type[Call[Any]], Session] = {
-            **dict.fromkeys(POLLS, self._polls),
+            **dict.fromkeys(POLLS, self.polls),
             **dict.fromkeys(SLOW_POLLS, self._runs),
             **dict.fromkeys(OPTIONAL, optional),
             **dict.fromkeys(OPTIONAL_LISTS, optional_lists),
@@ -119,25 +119,6 @@ class GitHub(Session):
             if kind in CLAIMED:
                 raise
         return await HANDLERS[kind](lane, call)  # under the repository's new name
-
-    # Only fixes use these three.
-
-    async def download_archive(self, repository: str, sha: str, path: Path) -> None:
-        """Write the files of one commit to `path`. Raises NotSent and Rejected."""
-        from node.pulls.github.pulls import download_archive
-
-        await download_archive(self._polls, repository, sha, path)
-
-    async def read_date(self, repository: str, commit: str, path: str) -> float:
-        from node.pulls.github.files import read_date
-
-        return await read_date(self._polls, repository, commit, path)
-
-    async def read_history(self, repository: str, sha: str, path: str) -> tuple[OldFile, ...]:
-        """Earlier texts of a file, the newest first. Raises NotSent and Rejected."""
-        from node.pulls.github.files import read_history
-
-        return await read_history(self._polls, repository, sha, path)
 
     async def login(self) -> str:
         """The account of the token; for an app, its name with `[bot]`. Raises NotSent and Rejected.

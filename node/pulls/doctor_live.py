@@ -18,6 +18,7 @@ from aggregator.text import plural
 from node.ops.live.scratch import Mismatch, Scratch, Skip, Step, expect
 from node.ops.live.steps import CONTENTS, TEXT, read_repository
 from node.pulls.github.files import MODES, compare_archive, list_tree
+from node.pulls.github.pulls import download_archive
 from node.pulls.github.trees import find_parent_of_change
 
 _NEEDS_WORKFLOWS = (
@@ -31,7 +32,7 @@ async def read_archive(scratch: Scratch) -> str:
     files = {each.path: each for each in entries if each.mode in MODES}
     with tempfile.TemporaryDirectory(prefix="error-aggregator-") as folder:
         archive = Path(folder, "archive.tar.gz")
-        await scratch.github.download_archive(scratch.name, scratch.head.sha, archive)
+        await download_archive(scratch.github.polls, scratch.name, scratch.head.sha, archive)
         right, _ = await trio.to_thread.run_sync(compare_archive, archive, files)
     found = f"{len(right)} of {plural(len(files), 'file')}"
     may_hide = any(path.endswith(".gitattributes") for path in files)

@@ -21,6 +21,8 @@ from node.clock import run_in_slices
 from node.config.read_only import list_private_paths
 from node.config.schema import Pulls
 from node.context import Context
+from node.pulls.github.files import read_date, read_history
+from node.pulls.github.pulls import download_archive
 from node.pulls.tasks.attempts import Attempts
 from node.pulls.tasks.fixing import Files, Fixing, Workshop
 from node.tasks.issues import IssueService
@@ -106,11 +108,11 @@ class PullTools:
         """The files at `head`, or of the default branch. They replace those in `archive`."""
         at: Head = head or await self.perform(ReadHead(repository))
         self.archive.unlink(missing_ok=True)
-        await self.github.download_archive(repository, at.sha, self.archive)
+        await download_archive(self.github.polls, repository, at.sha, self.archive)
         return await self.fixing(repository).read_files(
             at,
-            lambda path: self.github.read_history(repository, at.sha, path),
-            lambda path: self.github.read_date(repository, at.sha, path),
+            lambda path: read_history(self.github.polls, repository, at.sha, path),
+            lambda path: read_date(self.github.polls, repository, at.sha, path),
         )
 
     async def download_base(self, repository: str, base: str) -> Files:

@@ -15,6 +15,7 @@ from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import ListPulls, ReadChecks
 from node.github.access import GitHub
 from node.github.client import RETRIES, Lane
+from node.pulls.github.pulls import download_archive
 from tests.integration.github_world import SHOP, github_world
 
 
@@ -39,7 +40,7 @@ async def test_polls_and_downloads_do_not_use_the_queue_of_filing(world, tmp_pat
             await github.perform(ListNewComments(SHOP, after=0, etag=""))
             await github.perform(ListPulls(SHOP))
             await github.perform(ReadChecks(SHOP, head.sha))
-            await github.download_archive(SHOP, head.sha, tmp_path / "archive")
+            await download_archive(github.polls, SHOP, head.sha, tmp_path / "archive")
         free.set()
     assert (await github.writable(SHOP)).requester is await github.client.read(lambda g: g.requester)
 

@@ -11,6 +11,7 @@ from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.fix import Change
 from aggregator.state import kinds
 from aggregator.state.ci import CiError
+from node.pulls.github.pulls import download_archive
 from node.sandbox import read_checkout
 from tests.integration.github_world import SHOP
 from tests.integration.mender import Mender, mending
@@ -54,7 +55,7 @@ class ReleaseMender(Mender):
         return await self.issues.github.github.perform(ReadPull(SHOP, number))
 
     async def text_of(self, pull):
-        await self.issues.github.github.download_archive(SHOP, pull.head, self.folder / pull.head)
+        await download_archive(self.issues.github.github.polls, SHOP, pull.head, self.folder / pull.head)
         return read_checkout(self.folder / pull.head).files["app.py"]
 
 

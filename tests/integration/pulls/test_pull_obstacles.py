@@ -7,14 +7,14 @@ from tests.integration.pulls.test_pull_service import Trouble
 node = test_pull_service.node
 
 
-async def test_large_repository_is_explained_once_and_not_downloaded_again(node):
+async def test_large_repository_is_explained_once_and_not_downloaded_again(node, monkeypatch):
     downloads = []
 
     async def download(*_):
         downloads.append(1)
         raise Trouble("the repository is too large")
 
-    node.github.download_archive = download
+    monkeypatch.setattr("node.pulls.tasks.pull_tools.download_archive", download)
     await node.work(1)
     await node.work(1)
     assert (len(downloads), node.record().why) == (1, "the repository is too large")

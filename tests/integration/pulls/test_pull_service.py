@@ -4,6 +4,7 @@ import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pytest
 import trio
@@ -55,7 +56,7 @@ class Repairing(Node):
         self.news: list[Outcome] = []
         self.in_sandbox: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
         self.github.virtual = self.hub = GitHubWithPulls()
-        cast("Any", self.github).download_archive = self.download
+        cast("Any", self.github).polls = None
         context: Context = self.service._context  # pyright: ignore[reportPrivateUsage]
         self.settings = context.settings
         self.allow(PLACE)
@@ -73,9 +74,6 @@ class Repairing(Node):
             "AGGREGATOR_FILING_ISSUES_PER_HOUR": "20",  # one service may use the whole limit
         }
         self.settings._replace(load(None, {"HOME": "/nonexistent", **environment}))  # pyright: ignore[reportPrivateUsage]
-
-    async def download(self, *_: object) -> None:
-        await trio.lowlevel.checkpoint()
 
     async def read_sample(self, _: object) -> ErrorRecord:
         await trio.lowlevel.checkpoint()
@@ -110,7 +108,8 @@ class Repairing(Node):
 
 
 @pytest.fixture
-async def node(tmp_path: Path) -> AsyncGenerator[Repairing]:
+async def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Repairing]:
+    monkeypatch.setattr("node.pulls.tasks.pull_tools.download_archive", AsyncMock())
     async with open_store(tmp_path) as store:
         clock = SettableClock()
         yield Repairing(store, await open_state(store, "alice", clock), clock, folder=tmp_path)

@@ -133,9 +133,10 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
 
 def run_command(cli: Cli, arguments: list[str]) -> int:
     """`aggregator exec` comes here only if an option stands before `exec`."""
-    from aggregator.__main__ import execute
+    from aggregator.reporters.exec.options import execute
 
-    return execute(["--config", str(cli.config_path), *arguments] if cli.config_path else arguments)
+    options = ["--config", str(cli.config_path)] if cli.config_path else []
+    return execute([*options, *arguments], use_config)
 
 
 def follow(cli: Cli, arguments: list[str]) -> int:

@@ -1,4 +1,4 @@
-"""`aggregator exec` runs a command, and reports how it ended. Begin with `command`.
+"""`aggregator exec` runs a command, and reports how it ended. Begin with `options`, then `command`.
 
 - its process and signals: child
 - the outputs of the command: relay, and for `--silence`: silence, processes

@@ -18,7 +18,7 @@ from tests.integration.programs import SECONDS, environment
 
 EXEC = """
 import os, signal, sys
-from aggregator.__main__ import execute
+from aggregator.reporters.exec.options import execute
 from aggregator.client import client, journal
 journal.SOCKET = "journal"
 if os.path.exists("ingest.sock"):
@@ -29,7 +29,7 @@ os.environ.update({name: str(os.getpid()) for name, value in os.environ.items() 
 if "LISTEN_FDS" in os.environ:
     os.dup2(0, 3)
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-sys.exit(execute(sys.argv[1:]))
+sys.exit(execute(sys.argv[1:], use_config=None))
 """
 PRELUDE = """
 import os, signal, socket, sys

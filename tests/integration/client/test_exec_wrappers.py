@@ -8,7 +8,7 @@ from tests.integration.fake_node import FakeNode
 from tests.integration.programs import run
 
 LONG = pytest.mark.long
-EXEC = "import sys; from aggregator.__main__ import execute; sys.exit(execute({!r}))"
+EXEC = "import sys; from aggregator.reporters.exec.options import execute; sys.exit(execute({!r}, use_config=None))"
 FILES = {
     "crash.py": "import aggregator; aggregator.install(); raise KeyError('shard')",
     "note.py": "import aggregator; aggregator.install(); e = KeyError(); e.add_note('cannot load it'); raise e",

@@ -1,8 +1,8 @@
 """Turns the bytes of a command into the lines that a terminal would show, in bounded memory."""
 
-import codecs
 import re
 
+from aggregator.output.decoding import UTF16, OutputDecoder, choose_encoding
 from aggregator.output.line_ends import ESCAPES, LineEnds
 
 LINE_BYTES = 64 * 1024  # the rest of a line is dropped; a line of JSON may hold a whole stack trace
@@ -10,7 +10,6 @@ END_BYTES = 4_096  # of a longer line of JSON, because its level may come last
 TAIL_BYTES = 512 * 1024  # Java prints 1,024 frames for each exception
 TAIL_LINES = 5_000
 
-_UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _FIELD = re.compile(r', ?"[\w.@\-]{1,64}+":')
 _BAR = re.compile(r"\d ?%|\d/\d|(?:it|B)/s|^\W*+$")
 _AFTER_BAR = re.compile(r"^[^|]{0,99}%\|[^|]{0,300}\|[^\]]{0,200}\](?=\S)")  # tqdm does not end its line
@@ -29,38 +28,31 @@ def clean(line: str) -> str:
         line = _AFTER_BAR.sub("", line)
     if line.startswith("\u00a0"):  # a stack trace that was copied from a web page
         line = line.replace("\u00a0", " ")
-    return line.removeprefix("\ufeff")
+    return line.removeprefix("\ufeff")  # `cat` and log collectors leave the marks of further files.
 
 
 class LineSplitter:
-    """Returns clean lines. It reads UTF-8, UTF-16 with a BOM, and any other line as Latin-1."""
+    """Returns clean lines. `line_bytes` limits the size of a line in UTF-8."""
 
     def __init__(self, line_bytes: int = LINE_BYTES) -> None:
         self._most = line_bytes
         self._rest = b""
-        self._is_first = True
         self._ends = LineEnds()
-        self._wide: codecs.IncrementalDecoder | None = None
+        self._decoder = OutputDecoder()
 
     def feed(self, data: bytes) -> list[str]:
         """The lines that `data` completes."""
-        if self._is_first and len(self._rest) + len(data) >= 2:
-            data, self._rest, self._is_first = self._rest + data, b"", False
-            if data.startswith(_UTF16):
-                self._wide = codecs.getincrementaldecoder("utf-16")("replace")
-        if self._wide:
-            data = self._wide.decode(data).encode()
+        data = self._decoder.decode(data).encode()
         mended = self._ends.mend(self._rest.decode("latin-1"), data.decode("latin-1"))  # keeps each byte
         *lines, rest = mended.encode("latin-1").split(b"\n")
         self._rest = self._cut(rest)
-        self._is_first = self._is_first and not lines
         return [
             _decode(self._mend(self._cut(line)) if len(line) >= self._most else line) for line in lines
         ]
 
     def close(self) -> list[str]:
         """The last line, if no `\\n` ended it."""
-        rest, self._rest = self._rest, b""
+        rest, self._rest = self._rest + self._decoder.decode(b"", final=True).encode(), b""
         return [_decode(self._mend(rest))] if rest else []
 
     def _cut(self, line: bytes) -> bytes:
@@ -84,11 +76,7 @@ class LineSplitter:
 
 
 def _decode(line: bytes) -> str:
-    try:
-        return clean(line.decode())
-    except UnicodeDecodeError:
-        is_utf8 = not line.decode(errors="ignore").isascii()  # with a broken character
-        return clean(line.decode("utf-8" if is_utf8 else "latin-1", "replace"))
+    return clean(line.decode(errors="replace"))  # The limit may have cut a character in two.
 
 
 class Tail:
@@ -116,7 +104,7 @@ class Tail:
 
     def lines(self) -> list[str]:
         splitter = LineSplitter()
-        if self._is_cut and self._start in _UTF16:
+        if self._is_cut and choose_encoding(self._start) == UTF16:
             splitter.feed(self._start)
         lines: list[str] = []
         for start in range(0, len(self._data), LINE_BYTES):

@@ -28,6 +28,7 @@ from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.runners import name_own_runner
 from aggregator.ci.runs import RED, Job, Run, Step
 from aggregator.github import Call, NotSent, Rejected, lacks_permission
+from aggregator.output.decoding import decode_text
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.ci.refs import read_ref
@@ -276,7 +277,7 @@ async def read_workflow(session: Session, call: ReadWorkflow) -> str:
         content = await session.client.read(lambda g: base64.b64decode(get(g, url, query)["content"]))
     except Rejected:
         return ""
-    return content.decode("utf-8-sig", errors="replace")
+    return decode_text(content, "replace")
 
 
 async def analyze_log(session: Session, call: AnalyzeLog) -> Analysis | str:

@@ -18,6 +18,7 @@ import trio
 
 from aggregator.cluster.invitation import BadToken, Token
 from aggregator.cluster.light.trouble import add_other_addresses
+from aggregator.output.decoding import decode_text
 from aggregator.reason import Reason
 from node.clock import Clock, wait_beat
 from node.cluster import NetworkError, fleet_file
@@ -26,7 +27,6 @@ from node.cluster.join import check_joinable, membership_for, save_fleet, write_
 from node.cluster.role import changes_role, name_role
 from node.config import Loaded
 from node.config.load import SYSTEM_FILE, find_credential, service_user, standard_files
-from node.config.typed import decode_file
 from node.identity import (
     KEY_BYTES,
     IdentityError,
@@ -281,7 +281,7 @@ def read_token_file(path: Path) -> Token:
         data = file.read(INPUT_BYTES + 1)
     if len(data) > INPUT_BYTES:
         raise BadToken(f"it has more than {INPUT_BYTES:,} bytes")
-    text = decode_file(data, "replace").replace("\0", "")
+    text = decode_text(data, "replace")
     if not text.strip():
         raise EmptyInvitation("the invitation is empty, so errors stay on this machine")
     return read_invitation(text)

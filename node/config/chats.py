@@ -35,7 +35,7 @@ def find_named_chats(loaded: Loaded, environment: Mapping[str, str]) -> tuple[di
     }
     path = find_credential(environment, CREDENTIAL)
     try:
-        given, trouble = _parse(read_saved_text(path, "replace") if path else "")
+        given, trouble = _parse(read_saved_text(path) if path else "")
     except OSError as error:
         return chats, f"cannot read the {SOURCE} ({error.strerror})"
     chats |= given

@@ -20,7 +20,7 @@ from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from aggregator.times import is_bare_number
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting, value_of
-from node.config.typed import FileTooLargeError, clean_value, explain_line, read_saved_text
+from node.config.typed import BadFileError, clean_value, explain_line, read_saved_text
 from node.config.values import Duration, QuietDays, Secret, decode, to_toml
 from node.upgrade import settings as old
 
@@ -151,17 +151,12 @@ def read_text(path: Path) -> str:
     """The text of a settings file. Raises `ConfigError`."""
     try:
         return read_saved_text(path)
-    except FileTooLargeError as error:
+    except BadFileError as error:
         raise ConfigError(str(error)) from None
     except OSError as error:
         is_foreign = path == SYSTEM_FILE and isinstance(error, PermissionError)
         remedy = _FOREIGN_FILE if is_foreign else "Check the path and its mode"
         raise ConfigError(f"{path}: cannot read this file ({error.strerror}). {remedy}") from None
-    except UnicodeDecodeError as error:
-        line = error.object.count(b"\n", 0, error.start) + 1
-        raise ConfigError(
-            f"{path}: not valid TOML: line {line} has another encoding; save this file as UTF-8"
-        ) from None
 
 
 def read_toml(path: Path) -> dict[str, Any]:

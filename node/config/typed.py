@@ -3,7 +3,6 @@
 Only forms with one possible meaning are changed. Everything else stays as it is, and the caller's check refuses it.
 """
 
-import codecs
 import errno
 import re
 from collections.abc import Mapping
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal, cast, get_args, get_origin
 
 from aggregator.client.settings import NO, YES, trim
+from aggregator.output.decoding import decode_text
 from node.config.schema import (
     AnyPort,
     ChatName,
@@ -23,36 +23,34 @@ from node.config.schema import (
 )
 
 FILE_BYTES = 1024 * 1024
-MARKS = (  # the mark of UTF-32 begins with that of UTF-16
-    ((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
-    ((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE), "utf-16"),
-)
 GITHUB = r"(?i)(?:(?:https?|ssh|git)://)?(?:git@|www\.)?github\.com[/:]([^/]+/[^/?#]+)(?:[/?#]\S*)?"
 SYNONYMS = {"warn": "warning"}
 
 
-class FileTooLargeError(OSError):
-    def __init__(self, path: Path) -> None:
-        super().__init__(errno.EFBIG, "it is larger than 1 MiB", str(path))
+class BadFileError(OSError):
+    """A file is too large, or is not text. `strerror` has the reason and the remedy."""
+
+    def __init__(self, path: Path, problem: str) -> None:
+        super().__init__(errno.EINVAL, problem, str(path))
 
     def __str__(self) -> str:
-        return f"{self.filename}: is larger than 1 MiB. Check that it is the right file"
+        return f"{self.filename}: {self.strerror}"
 
 
-def read_saved_text(path: Path, errors: str = "strict") -> str:
-    """The text of a small file. Raises `FileTooLargeError`, any other `OSError`, and `UnicodeDecodeError`."""
+def read_saved_text(path: Path, limit: int = FILE_BYTES) -> str:
+    """The text of a file that a person wrote, with Unix line ends. Raises `BadFileError` or another `OSError`."""
     with path.open("rb") as file:
-        data = file.read(FILE_BYTES + 1)  # a device or a pipe has no size to check
-    if len(data) > FILE_BYTES:
-        raise FileTooLargeError(path)
-    return decode_file(data, errors)
-
-
-def decode_file(data: bytes, errors: str = "strict") -> str:
-    """UTF-8, or the encoding that a byte order mark names, with Unix line ends. Raises `UnicodeDecodeError`."""
-    encoding = next((name for marks, name in MARKS if data.startswith(marks)), "utf-8")
-    text = data.decode(encoding, errors).lstrip("\ufeff").rstrip("\x1a")
-    return re.sub(r"\r{1,2}\n|\r", "\n", text)
+        data = file.read(limit + 1)  # a device or a pipe has no size to check
+    if len(data) > limit:
+        raise BadFileError(
+            path, f"it is larger than {limit // 2**20} MiB. Check that it is the right file"
+        )
+    try:
+        text = decode_text(data)
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise BadFileError(path, f"line {line} has another encoding; save this file as UTF-8") from None
+    return re.sub(r"\r{1,2}\n|\r", "\n", text.rstrip("\x1a"))
 
 
 def clean_repository(text: str) -> str:

@@ -18,7 +18,7 @@ import trio
 
 from aggregator.client.settings import trim
 from node.config.load import find_credential
-from node.config.typed import FileTooLargeError, read_saved_text
+from node.config.typed import BadFileError, read_saved_text
 from node.config.values import Secret
 
 TOKEN_CREDENTIAL = "github-token"  # noqa: S105  # names of systemd credentials
@@ -139,8 +139,8 @@ def _token(source: str, text: str) -> GitHubToken | None:
 
 def _read(path: Path) -> str:
     try:
-        return read_saved_text(path, "replace")
-    except FileTooLargeError as error:
+        return read_saved_text(path)
+    except BadFileError as error:
         raise TokenError(str(error)) from None
     except OSError as error:
         raise TokenError(

@@ -46,7 +46,7 @@ def read_patterns(text: str) -> tuple[Pattern, ...]:
 def read_named_patterns(text: str) -> dict[str, Pattern]:
     """By the name of the table. Raises `ValueError`."""
     try:
-        tables = tomllib.loads(text.removeprefix("\ufeff"))
+        tables = tomllib.loads(text)
     except (tomllib.TOMLDecodeError, RecursionError) as error:
         raise ValueError(f"not valid TOML: {error}; {_advise(text, str(error))}") from None
     return {name: read_pattern(name, table) for name, table in tables.items()}

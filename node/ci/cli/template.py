@@ -21,7 +21,7 @@ from node.ci.settings import scope_of
 from node.cli.command import PROBLEM, Answer, Cli, Problem
 from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.cli.tables import safe
-from node.config.typed import FileTooLargeError, read_saved_text
+from node.config.typed import BadFileError, read_saved_text
 
 FOLDER = ".github/workflows"
 MAKE = f"aggregator ci template > {FOLDER}/report.yml"
@@ -128,12 +128,10 @@ def read_workflow(file: Path) -> Workflow | None:
             reports = as_list(msgspec.convert(header.on["workflow_run"], Trigger).workflows)
     except EmptyWorkflow:
         return None
-    except FileTooLargeError as error:
+    except BadFileError as error:
         raise Problem(safe(str(error))) from None
     except msgspec.ValidationError:
         why = "`name` must be a text, and `on` must name events"
-    except ValueError:
-        why = "it is not UTF-8 text"
     except Unsuitable as error:
         why = str(error)
     else:

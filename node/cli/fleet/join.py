@@ -13,6 +13,7 @@ import msgspec
 import trio
 
 from aggregator.cluster.invitation import PREFIXES, BadToken, Token
+from aggregator.output.decoding import decode_text
 from aggregator.text import plural
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.init import find_missing, is_running, make_config, make_directory
@@ -22,7 +23,6 @@ from node.cluster.admission import INPUT_BYTES, ask_fleet, read_invitation
 from node.cluster.fleet_file import NODE_KEY, FleetFile
 from node.cluster.join import Tested, check_joinable, write_fleet
 from node.cluster.role import adopt_role, changes_role, count_stranded, name_role
-from node.config.typed import decode_file
 from node.identity import (
     KEY_BYTES,
     from_seed,
@@ -159,8 +159,8 @@ def read_input() -> str:
     data = given.encode() if isinstance(given, str) else given
     if len(data) > INPUT_BYTES:
         raise Problem(f"standard input has more than {INPUT_BYTES:,} bytes: give only the invitation")
-    text = decode_file(data, "replace").replace("\0", "")  # UTF-16 without a mark
-    if not any(prefix in text for prefix in PREFIXES) and not text.isascii():
+    text = decode_text(data, "replace")  # Only the invitation matters, and not the message around it.
+    if not any(prefix in text for prefix in PREFIXES) and (not text.isascii() or "\0" in text):
         raise Problem(
             "standard input is not text with an invitation: run `aggregator join`, and paste one"
         )

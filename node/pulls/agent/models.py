@@ -7,7 +7,7 @@ from typing import NamedTuple
 from aggregator.client.settings import trim
 from node.config.load import SetupError, find_credential
 from node.config.schema import Pulls
-from node.config.typed import FileTooLargeError, read_saved_text
+from node.config.typed import BadFileError, read_saved_text
 from node.config.values import Secret
 
 KEY_CREDENTIAL, FALLBACK_CREDENTIAL = "model-key", "fallback-model-key"
@@ -66,8 +66,8 @@ def _provider(name: str) -> str:
 def _read_key(environment: Mapping[str, str], credential: str) -> str:
     path, source = find_credential(environment, credential), f"the credential {credential}"
     try:
-        return _clean(read_saved_text(path, "replace"), source) if path else ""
-    except FileTooLargeError as error:
+        return _clean(read_saved_text(path), source) if path else ""
+    except BadFileError as error:
         raise SetupError(str(error)) from None
     except OSError as error:
         raise SetupError(f"cannot read {source} ({error.strerror}): check its mode") from None

@@ -18,7 +18,7 @@ from aggregator.text import UNREADABLE, plural
 from node.api.client import Unreachable
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage, become_owner
 from node.cli.tables import table
-from node.config.typed import decode_file
+from node.config.typed import BadFileError, read_saved_text
 from node.pulls.classifier import load_model, save_model
 
 MONTHS = 6  # that fit into 80 columns
@@ -91,13 +91,11 @@ def train_model(cli: Cli, custom: str = "") -> Answer:
 def read_examples(path: Path) -> list[Example]:
     """JSON lines, or one JSON array. Raises `Usage`."""
     try:
-        with path.open("rb") as file:
-            data = file.read(FILE_BYTES + 1)
+        text = read_saved_text(path, FILE_BYTES)
+    except BadFileError as error:
+        raise Usage(str(error)) from None
     except OSError as error:
         raise Usage(f"cannot read {path} ({error.strerror}): check the path and its mode") from None
-    if len(data) > FILE_BYTES:
-        raise Usage(f"{path} is larger than {FILE_BYTES // 2**20} MiB: split it")
-    text = decode_file(data, "replace")
     unit, items = "line", [line.encode() for line in text.split("\n")]
     if text.lstrip().startswith("["):
         try:

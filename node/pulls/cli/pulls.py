@@ -1,6 +1,5 @@
 """`aggregator pulls`: what a program can do about an error."""
 
-import codecs
 import re
 import shutil
 import sys
@@ -93,7 +92,7 @@ def read_text(line: bytes) -> str:
 
 def read_error(line: bytes) -> ErrorRecord | str:
     """A record, a JSON string or a plain line. Raises `BadRecord` for a broken record."""
-    line = line.removeprefix(codecs.BOM_UTF8).strip()
+    line = line.strip()
     if re.match(rb'\{\s*(?:["}]|\Z)', line):
         return decode(line, json=True)
     with suppress(msgspec.DecodeError, UnicodeDecodeError):

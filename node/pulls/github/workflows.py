@@ -6,6 +6,7 @@ import msgspec
 
 from aggregator.ci.workflows import is_workflow
 from aggregator.github import Rejected
+from aggregator.output.decoding import decode_text
 from aggregator.pulls.calls import ListPullWorkflows
 from aggregator.pulls.following.statuses import is_for_pulls
 from aggregator.reason import Reason
@@ -47,4 +48,4 @@ def _read_folder(text: str) -> list[WireFile]:
 
 def _judge_blob(text: str) -> list[bool]:
     content = base64.b64decode(msgspec.json.decode(text)["content"])
-    return [is_for_pulls(content.decode("utf-8-sig", errors="replace"))]
+    return [is_for_pulls(decode_text(content, "replace"))]

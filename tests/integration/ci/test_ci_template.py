@@ -135,7 +135,7 @@ def test_template_leaves_itself_out_and_check_names_each_change(folder, fix):
     assert (outdated.code, outdated.value) == (1, {"add": ["New"], "remove": ["3.10"]})
 
 
-@pytest.mark.parametrize("content", [b"a: [", b"- a", b"name: [a]", b"\x00\x01\x80"])
+@pytest.mark.parametrize("content", [b"a: [", b"- a", b"name: [a]", b"\x00\x01"])
 def test_broken_workflow_is_named(folder, content, capsys):
     (folder / "c.yml").write_bytes(content)
     with pytest.raises(Problem, match=r"c\.yml is not a valid workflow"):

@@ -163,7 +163,7 @@ def test_invalid_toml_is_refused_with_its_place(tmp_path: Path) -> None:
         with pytest.raises(ConfigError, match="not valid TOML"):
             set_values(tmp_path / "config.toml", {"bundle.threshold": "3"})
     (tmp_path / "config.toml").write_bytes(b"[log]\nlevel = '\xff'\n")
-    with pytest.raises(ConfigError, match="not valid TOML"):
+    with pytest.raises(ConfigError, match="line 2 has another encoding"):
         load(tmp_path / "config.toml", NOTHING)
 
 

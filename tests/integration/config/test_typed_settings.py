@@ -10,7 +10,7 @@ from aggregator.client.api import disabled
 from aggregator.client.settings import Settings
 from node.ci.cli.template import read_workflow
 from node.ci.patterns import load_patterns
-from node.cli.command import Problem
+from node.cli.command import Problem, Usage
 from node.cli.fleet import join
 from node.config import SETTINGS, ConfigError, load, places, value_of
 from node.config.chats import find_named_chats
@@ -19,6 +19,7 @@ from node.config.load import SetupError
 from node.config.schema import Pulls
 from node.github.token import TokenError, find_token
 from node.pulls.agent.models import KEY_CREDENTIAL, find_models
+from node.pulls.cli.causes import read_examples
 from tests.unit.people import line, token
 
 SPELLINGS = [
@@ -42,7 +43,7 @@ def saved(text):
     """`text` as different editors save it."""
     for each in (text, text.replace("\n", "\r\n"), text.replace("\n", "\r")):
         yield each.encode()
-        for encoding in ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le"):
+        for encoding in ("utf-8", "utf-16-le", "utf-16-be"):
             yield f"\ufeff{each}".encode(encoding)
 
 
@@ -143,6 +144,25 @@ def test_invitation_is_found_in_a_message(monkeypatch):
             assert join.parse_invitation(join.read_input()) == token()
     with pytest.raises(Problem, match="cut off"):
         join.parse_invitation(quoted[:-70])
+
+
+async def test_files_in_another_encoding_are_refused_with_their_name_and_the_remedy(tmp_path, path):
+    for name in ("old", "github-token", "notify-chats", KEY_CREDENTIAL):
+        (tmp_path / name).write_bytes("\n# Größe\n".encode("latin-1"))
+    old, environment = tmp_path / "old", {"CREDENTIALS_DIRECTORY": str(tmp_path), "PATH": str(tmp_path)}
+    remedy = "line 2 has another encoding; save this file as UTF-8"
+    for refusal, name, read in (
+        (ConfigError, "old", lambda: load(old, {})),
+        (ConfigError, "old", lambda: load_patterns(old)),
+        (Problem, "old", lambda: read_workflow(old)),
+        (Usage, "old", lambda: read_examples(old)),
+        (SetupError, KEY_CREDENTIAL, lambda: find_models(Pulls(), environment)),
+    ):
+        with pytest.raises(refusal, match=f"{name}: {remedy}"):
+            read()
+    with pytest.raises(TokenError, match=f"github-token: {remedy}"):
+        await find_token(environment)
+    assert f"notify-chats ({remedy})" in find_named_chats(load(path, {}), environment)[1]
 
 
 async def test_huge_files_are_refused_with_their_limit(tmp_path):

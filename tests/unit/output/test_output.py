@@ -39,7 +39,7 @@ def follow(lines):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "latin-1"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_lines_are_the_same_in_each_encoding_and_in_any_pieces(encoding):
     data = "\x1b[1mMühle\x1b[0m\r\n 10%\r 20%\rzu groß".encode(encoding)
     splitter, tail = LineSplitter(), Tail()
@@ -47,6 +47,21 @@ def test_lines_are_the_same_in_each_encoding_and_in_any_pieces(encoding):
     assert lines + splitter.close() == ["Mühle", "zu groß"]
     tail.feed(("ab\n" * TAIL_BYTES + "Mühle").encode(encoding))
     assert set(tail.lines()) == {"ab", "Mühle"}
+
+
+def test_invalid_bytes_of_an_output_are_replaced():
+    splitter = LineSplitter()
+    assert splitter.feed(b"Gr\xf6\xdfe\nM\xc3\xbchle \xff\nend \xc3") == [
+        "Gr\ufffd\ufffde",
+        "Mühle \ufffd",
+    ]
+    assert splitter.close() == ["end \ufffd"]
+
+
+@pytest.mark.parametrize(("data", "line"), [(b"\n", ""), (b"\xff", "\ufffd"), (b"x", "x")])
+def test_output_that_is_shorter_than_a_byte_order_mark_is_kept(data, line):
+    splitter = LineSplitter()
+    assert splitter.feed(data) + splitter.close() == [line]
 
 
 def test_a_line_without_end_is_cut():

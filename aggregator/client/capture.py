@@ -54,6 +54,11 @@ def is_library(file: str) -> bool:
     return file.startswith(STANDARD_LIBRARY)
 
 
+def name_package(frame: FrameType) -> str:
+    """Return the top-level package of a frame, such as `celery` for `celery.app.trace`."""
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
 def is_program_frame(frame: FrameType) -> bool:
     """Whether a frame is certain to run the program's own code. Generated code, as in `<string>`, is not."""
     file, module = frame.f_code.co_filename, str(frame.f_globals.get("__name__"))

@@ -6,11 +6,10 @@ import os
 import threading
 from types import TracebackType
 
-from aggregator.client.capture import ExceptionSnapshot, is_library
+from aggregator.client.capture import ExceptionSnapshot, is_library, name_package
 from aggregator.client.hang import describe_limit, report_hang
 from aggregator.client.logs import find_log
 from aggregator.client.origin import find_origin
-from aggregator.client.stacks import name_package
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

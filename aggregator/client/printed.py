@@ -11,6 +11,7 @@ import sys
 from itertools import islice
 from traceback import walk_stack
 
+from aggregator.client.capture import name_package
 from aggregator.client.hosts import uwsgi
 
 TYPE_CHECKING = False
@@ -46,7 +47,7 @@ def find_printed(summary: TracebackException, file: object, caller: FrameType) -
         return None
     handled = sys.exc_info()[1]
     exception = handled if str(handled) == str(summary) else None
-    while _name_package(caller) == "traceback":
+    while name_package(caller) == "traceback":
         if caller.f_code.co_name == "_print_exception_bltin":  # Python's own hooks, from 3.13 on
             return None
         if caller.f_code.co_name == "print_exception":
@@ -54,7 +55,7 @@ def find_printed(summary: TracebackException, file: object, caller: FrameType) -
         if caller.f_back is None:
             break
         caller = caller.f_back
-    is_ignored = _name_package(caller) in IGNORED or caller.f_code.co_name == "handleError"
+    is_ignored = name_package(caller) in IGNORED or caller.f_code.co_name == "handleError"
     return None if is_ignored else exception
 
 
@@ -64,7 +65,7 @@ def is_drawn(exception: object, caller: FrameType) -> bool:
         return False
     while caller.f_back is not None and caller.f_globals.get("__name__") in RICH:
         caller = caller.f_back
-    is_for_log = _name_package(caller) in (*IGNORED, "rich", "structlog")
+    is_for_log = name_package(caller) in (*IGNORED, "rich", "structlog")
     return not is_for_log and not is_trial() and exception is not find_crash()
 
 
@@ -76,7 +77,3 @@ def find_writer(caller: FrameType) -> FrameType | None:
     methods = [getattr(getattr(stream, name, None), "__code__", None) for name in ("write", "flush")]
     frames = [frame for frame, _ in islice(walk_stack(caller), REDIRECTING_FRAMES)]
     return next((frame.f_back or frame for frame in reversed(frames) if frame.f_code in methods), None)
-
-
-def _name_package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]

@@ -7,10 +7,10 @@ import functools
 import sys
 
 from aggregator.client import api
-from aggregator.client.capture import find_caller
+from aggregator.client.capture import find_caller, name_package
 from aggregator.client.hang import EXPECTED_LIMIT, read_limit
 from aggregator.client.hosts.coroutines import is_coroutine_function
-from aggregator.client.stacks import Owner, find_owner, name_package
+from aggregator.client.stacks import Owner, find_owner
 from aggregator.client.watchdog import WATCHDOG, Block
 
 TYPE_CHECKING = False

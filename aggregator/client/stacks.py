@@ -15,6 +15,7 @@ from operator import call
 from types import FrameType
 
 from aggregator.client.awaits import continue_in_tasks, has_task_ended, list_loop_tasks, read_task
+from aggregator.client.capture import name_package
 from aggregator.client.hosts.coroutines import COROUTINE
 
 TYPE_CHECKING = False
@@ -53,10 +54,6 @@ def find_owner() -> Owner:
     if loaded("gevent") or loaded("eventlet"):
         return Owner(get_ident(), thread, greenlet=sys.modules["greenlet"].getcurrent())
     return Owner(get_ident(), thread)
-
-
-def name_package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]
 
 
 def find_blocking_task(common: Look) -> list[FrameType]:

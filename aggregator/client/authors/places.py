@@ -6,7 +6,7 @@ import logging
 from itertools import islice
 from traceback import walk_stack
 
-from aggregator.client.capture import LOGGERS
+from aggregator.client.capture import LOGGERS, name_package
 from aggregator.client.hosts.variables import read_locals
 
 TYPE_CHECKING = False
@@ -32,7 +32,7 @@ def find_place(caller: FrameType, record: Mapping[str, Any]) -> FrameType:
 
 
 def _is_logger(frame: FrameType) -> bool:
-    if str(frame.f_globals.get("__name__")).partition(".")[0] in LOGGERS:
+    if name_package(frame) in LOGGERS:
         return True
     if frame.f_code.co_varnames[:1] != ("self",):
         return False

@@ -22,6 +22,7 @@ from aggregator.client.capture import (
     is_library,
     is_program_frame,
     members_of,
+    name_package,
     read_message,
 )
 from aggregator.client.ignored import is_stop
@@ -69,11 +70,7 @@ def _logs_for_handler(caller: FrameType, handler: FrameType) -> bool:
     A web framework may call the program's error page, which sends a mail. If that mail fails, it is another error.
     """
     between = takewhile(lambda each: each is not handler, (frame for frame, _ in walk_stack(caller)))
-    return _name_package(caller) == _name_package(handler) and not any(map(is_program_frame, between))
-
-
-def _name_package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]
+    return name_package(caller) == name_package(handler) and not any(map(is_program_frame, between))
 
 
 def _find_program_failure(caught: BaseException) -> BaseException | None:

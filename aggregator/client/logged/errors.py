@@ -28,7 +28,7 @@ from types import TracebackType
 
 from aggregator.client.authors.follow_ups import FollowUps
 from aggregator.client.authors.places import find_place
-from aggregator.client.capture import find_caller, is_library, read_message
+from aggregator.client.capture import find_caller, is_library, name_package, read_message
 from aggregator.client.hosts.variables import read_locals
 from aggregator.client.ignored import is_callers_mistake, is_listed, is_stop
 from aggregator.client.log_call import LogCall
@@ -251,7 +251,7 @@ class LoggedErrors:
 
     def _is_follow_up(self, text: str, exception: BaseException | None, caller: FrameType) -> bool:
         """Note an error that a dependency logs. Return whether it only sums up the exception of the previous one."""
-        package = str(caller.f_globals.get("__name__")).partition(".")[0]
+        package = name_package(caller)
         if exception is None:
             return self._follow_ups.take(package, text, time.monotonic())
         if not is_stop(exception):  # Nothing reports a stop, so a sentence about it stays an error.

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 
-MINUTE, HOUR, DAY, WEEK = 60.0, 3600.0, 86_400.0, 604_800.0
+MINUTE, HOUR, DAY, WEEK = 60, 3_600, 86_400, 604_800  # seconds
 SHORTEST, LONGEST = 0.001, 366 * DAY
 SECONDS = {
     name: seconds

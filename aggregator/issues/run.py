@@ -25,12 +25,13 @@ from aggregator.issues.life.quiet import tend_quiet_issues
 from aggregator.issues.life.review import find_filed, review
 from aggregator.issues.life.rollbacks import note_rollbacks
 from aggregator.issues.life.update import SOON, update_known
-from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
+from aggregator.issues.listing import IssueList, Work, close_duplicates, with_numbers, with_triagers
 from aggregator.issues.patterns.pattern_issue import release_declined, reopen_oldest, show_patterns
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.text.late_trace import add_traces
 from aggregator.reason import Reason
 from aggregator.state import SharedState
+from aggregator.times import DAY
 
 FEWEST_UPDATES = 5  # that a run makes although its time is over
 

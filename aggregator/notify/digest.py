@@ -13,9 +13,10 @@ from typing import NamedTuple, TypeVar
 from aggregator.counts.day import DAY
 from aggregator.counts.facets import Facet, count_facets, guess_facets
 from aggregator.counts.history import KEPT_DAYS
-from aggregator.counts.trend import HOUR, parts_of
+from aggregator.counts.trend import parts_of
 from aggregator.issues.knowledge import Knowledge
 from aggregator.steps import Slowly
+from aggregator.times import HOUR
 
 T = TypeVar("T")
 

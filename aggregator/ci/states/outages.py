@@ -20,8 +20,8 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.signature import sign
 from aggregator.state.ci import HIT_CHARS, CiError, CiOutage, Hit, Occurrence
+from aggregator.times import HOUR
 
-HOUR = 3_600  # seconds
 TOGETHER = 30  # seconds between the starts of the runs of one push
 ENOUGH = 3  # workflows
 NO_WORKFLOW = "outage"  # The status line of an outage's issue stores this word as its workflow.

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from aggregator import limits
 from aggregator.issues.task import Caps
 from aggregator.reason import Reason
+from aggregator.times import DAY, HOUR
 
-HOUR, DAY = 3600.0, 86_400.0  # seconds
 CRITICAL = limits.SEVERITIES.index("critical")
 
 

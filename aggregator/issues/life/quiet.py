@@ -36,7 +36,6 @@ from aggregator.github import (
     is_own_comment,
     try_ask,
 )
-from aggregator.issues.due.allowance import DAY, HOUR
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import signatures_of
@@ -56,6 +55,7 @@ from aggregator.issues.triage.lookups import find_log, find_own_labels, find_rec
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import rules_of
+from aggregator.times import DAY, HOUR
 
 PER_HOUR = 10  # edits and closings in one repository
 NOTICE = 7 * DAY  # seconds from the announcement to the closing

@@ -5,11 +5,9 @@ The times are in the shared state, so a restart or another filer keeps this sche
 """
 
 from aggregator.github import Steps, save_decision
-from aggregator.issues.listing import DAY
 from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import Absence
-
-_HOUR = 3600
+from aggregator.times import DAY, HOUR
 
 
 def read_absence(shared: SharedState, group: str, repository: str) -> Absence | None:
@@ -34,4 +32,4 @@ def has_lasted_a_day(absence: Absence) -> bool:
 
 
 def is_retry_due(absence: Absence, now: float) -> bool:
-    return now - absence.tried >= (DAY if has_lasted_a_day(absence) else _HOUR)
+    return now - absence.tried >= (DAY if has_lasted_a_day(absence) else HOUR)

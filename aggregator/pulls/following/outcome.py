@@ -24,7 +24,6 @@ from aggregator.issues.life.endings import Ending, Evidence, judge_return, last_
 from aggregator.issues.life.filed import find_closing
 from aggregator.issues.life.releases import failed_before
 from aggregator.issues.life.returns import select_returning
-from aggregator.issues.listing import DAY
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.causes.report import MERGED
 from aggregator.pulls.comments.requests import PREFIX
@@ -34,6 +33,7 @@ from aggregator.state import joined
 from aggregator.state.ci import CiError
 from aggregator.state.closing import Closing
 from aggregator.steps import Slowly
+from aggregator.times import DAY
 
 QUIET, RETURNED, UNTOLD = "quiet", "returned", "untold"
 WEEK = 7 * DAY

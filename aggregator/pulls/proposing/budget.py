@@ -6,9 +6,9 @@ corrects the amount.
 """
 
 from aggregator.github import Steps, save_decision
-from aggregator.issues.listing import DAY
 from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import AgentRun
+from aggregator.times import DAY
 
 RAN = "the coding agent has run, and its result waits for GitHub; another machine would wait for a day"
 MOST_CENTS = 10**8  # of one run; the sandbox may report any number

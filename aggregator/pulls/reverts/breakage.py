@@ -12,12 +12,12 @@ from aggregator.ci.runs import COMMIT_CHARS, RED, Run, Scope
 from aggregator.ci.states.shared import read_errors
 from aggregator.ci.states.tracker import Examined, Tracker
 from aggregator.github import Steps, ask
-from aggregator.issues.listing import DAY
 from aggregator.pulls.calls import ListChecks
 from aggregator.pulls.following.merges import Merge, find_parent
 from aggregator.redact import hide_quoted_values, redact_public
 from aggregator.state.ci import CiError
 from aggregator.text import code_span, truncate
+from aggregator.times import DAY
 
 WATCHED = 7 * DAY  # after a merge; a quiet repository may need that long for its next run
 LATE_RUNS = DAY  # after a merge, in which its commit may still get a first run

@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from aggregator.counts.catalog import Entry
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.trend import HOUR
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.releases.groups import HELD, Changes, ErrorInRelease
 from aggregator.releases.outages import OutageInRelease
+from aggregator.times import HOUR
 from node.api.words.answers import NAME
 
 _OVERFLOW = (

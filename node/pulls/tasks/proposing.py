@@ -12,7 +12,7 @@ import structlog
 from aggregator.github import Issue, Rejected, RemoveLabel
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
-from aggregator.issues.listing import DAY, read_open
+from aggregator.issues.listing import read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls.agent.absence import forget_absence, has_lasted_a_day
 from aggregator.pulls.calls import Pulls
@@ -40,6 +40,7 @@ from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from aggregator.state.fixes import Absence
 from aggregator.text import brief
+from aggregator.times import DAY
 from node.clock import run_in_slices
 from node.pulls.tasks.attempts import NoProposal
 from node.pulls.tasks.fixing import Files

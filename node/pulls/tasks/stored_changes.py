@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from aggregator.commands import Command
 from aggregator.github import Head
-from aggregator.issues.listing import DAY
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.fix import Checked, Fix
 from aggregator.pulls.proposing.proposal import Proposal
@@ -22,6 +21,7 @@ from aggregator.state import SharedState
 from aggregator.state.erasures import scopes_of
 from aggregator.state.lookups import erasures_of
 from aggregator.text import UNREADABLE
+from aggregator.times import DAY
 from node.clock import Clock
 from node.identity import IdentityError, write_key
 

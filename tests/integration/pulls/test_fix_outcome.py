@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.listing import DAY
 from aggregator.reason import Reason
+from aggregator.times import DAY
 from tests.integration.mender import mending
 from tests.integration.merged_fix import ISSUE, PULL, fail, merge_fix, pass_time, said
 from tests.unit.pull_desk import FIX

@@ -3,11 +3,11 @@
 import pytest
 
 from aggregator.github import CreateIssue, issue_marker
-from aggregator.issues.listing import DAY
 from aggregator.issues.task import Outcome
 from aggregator.pulls.causes.report import make_report, proven_causes
 from aggregator.reason import Reason
 from aggregator.steps import finish
+from aggregator.times import DAY
 from node.pulls.classifier import load_model
 from node.pulls.doctor import check_pulls
 from tests.integration.github_world import SHOP

@@ -1,4 +1,4 @@
-"""Durations and dates as people type them, for every entrance.
+"""Durations and dates as people type them, for every entrance, and the two formats in which we write a duration.
 
 A date without an offset is in UTC. See docs/reference/configuration.md#durations-and-dates.
 """
@@ -25,6 +25,7 @@ SECONDS = {
 }
 BACK, AHEAD = -1, 1
 
+_UNITS = ((DAY, "day", "d"), (HOUR, "hour", "h"), (MINUTE, "minute", "min"), (1, "second", "s"))
 _NUMBER = r"\d{1,18}(?:\.\d{1,9}|,\d{1,2})?"  # not 1,500, which has two meanings
 _PART = rf"({_NUMBER}) ?([a-z]+)"
 _COUNTS = {"half an": 0.5, "half a": 0.5, "an": 1, "a": 1, "one": 1, "two": 2, "three": 3}
@@ -69,6 +70,26 @@ def read_duration(text: str) -> float | None:
     text = " ".join(text.lower().split())
     counted = re.sub(rf"\A(?:{'|'.join(_COUNTS)})(?= )", lambda found: str(_COUNTS[found[0]]), text)
     return read_amount(counted, SECONDS)
+
+
+def format_duration(seconds: float) -> str:
+    """The exact duration as people type it: `0.5s`, `90s`, `15m`, `24h` or `7d`. `read_duration` reads it back."""
+    if not seconds:
+        return "0s"
+    for unit in "dhms" if seconds > DAY else "hms":
+        if seconds % SECONDS[unit] == 0:
+            return f"{int(seconds / SECONDS[unit])}{unit}"
+    return f"{round(seconds, 6):.15g}s"
+
+
+def describe_duration(seconds: float, short: bool = False) -> str:
+    """The rounded duration for readers: `1 hour`, `90 minutes` or `3 days`. `short` gives `3 d`, for tables."""
+    fitting = (each for each in _UNITS if seconds == each[0] or seconds >= 2 * each[0])
+    length, name, symbol = next(fitting, _UNITS[-1])
+    count = round(seconds / length)
+    if short:
+        return f"{count:,} {symbol}"
+    return f"{count:,} {name}" if count == 1 else f"{count:,} {name}s"
 
 
 def read_amount(text: str, units: Mapping[str, float]) -> float | None:

@@ -29,14 +29,6 @@ def read_limit(given: Any) -> float | None:
     return seconds if seconds > 0 and not isinstance(given, bool) else None
 
 
-def describe_limit(seconds: float) -> str:
-    """Return `5m` for 300 seconds, and `90s` for 90."""
-    for unit, size in (("h", 3600), ("m", 60)):
-        if seconds % size == 0:
-            return f"{seconds / size:g}{unit}"
-    return f"{seconds:g}s"
-
-
 def report_hang(client: Client, message: str, subject: str, **options: Any) -> None:
     """Report a hang. `subject` is the library function or the command that hangs, and becomes part of the name.
 

@@ -7,9 +7,10 @@ import threading
 from types import TracebackType
 
 from aggregator.client.capture import ExceptionSnapshot, is_library, name_package
-from aggregator.client.hang import describe_limit, report_hang
+from aggregator.client.hang import report_hang
 from aggregator.client.logs import find_log
 from aggregator.client.origin import find_origin
+from aggregator.times import format_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def report_stall(
     # Local variables are never read, because showing one may wait for the very lock or device that hangs.
     snapshot = ExceptionSnapshot((Hang().with_traceback(traceback), "", 0), message, with_frames=True)
     details = {
-        "limit": describe_limit(limit),
+        "limit": format_duration(limit),
         "tags": tags,
         "other_stacks": _describe_others(others, circumstances.package),
     }

@@ -21,11 +21,12 @@ import sys
 import time
 from traceback import walk_stack
 
-from aggregator.client.hang import describe_limit, report_hang
+from aggregator.client.hang import report_hang
 from aggregator.client.hang_report import Circumstances, report_stall
 from aggregator.client.hosts.observer import observe
 from aggregator.client.killed_tasks import WORKER_LOST, describe_exit
 from aggregator.client.marks import find_report
+from aggregator.times import format_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -129,7 +130,7 @@ class Gunicorn:
         _mark_reported(worker)
         subject, context = (
             self._name_worker(),
-            {"limit": describe_limit(worker.cfg.timeout), **_ENDED_BY},
+            {"limit": format_duration(worker.cfg.timeout), **_ENDED_BY},
         )
         report_hang(self._client, f"{subject} timed out", subject, context=context)
 

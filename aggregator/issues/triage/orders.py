@@ -14,11 +14,11 @@ from aggregator.state.callers import MUTED_WITH
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import Mute
 from aggregator.state.lookups import find_head, is_merged_by_person
-from aggregator.text import plural, truncate
+from aggregator.text import truncate
+from aggregator.times import describe_duration
 
 FOREVER: Mute = {"until": "forever"}
 REASON_BYTES = 240
-UNITS = ((86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
 _DASH = re.compile(r"\A[-:\u2013\u2014]{1,3} ")  # between the time and the reason
 # `#6`, `acme/shop#6`, or the address of the issue
 _ISSUE = re.compile(
@@ -55,11 +55,7 @@ def reason_of(mute: Any) -> str:
 def describe_end(mute: Any, now: float) -> str:
     """How long a new mute lasts, for the history. It names no time of day, because readers have their own zones."""
     if end := end_of(mute):
-        seconds = int(end - now)
-        size, unit = next(
-            (each for each in UNITS if seconds == each[0] or seconds >= 2 * each[0]), UNITS[-1]
-        )
-        return f"for {plural(round(seconds / size), unit)}"
+        return f"for {describe_duration(int(end - now))}"
     match mute:
         case {"release": str(name)} | {"environment": str(name)}:
             return f"until it occurs in {name}"

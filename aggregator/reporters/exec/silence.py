@@ -6,7 +6,7 @@ The time is counted in ticks of the relay and not read from a clock, so it stand
 from collections.abc import Callable, Sequence
 
 from aggregator.client.build import describe_command
-from aggregator.client.hang import EXPECTED_LIMIT, describe_limit, read_limit, report_hang
+from aggregator.client.hang import EXPECTED_LIMIT, read_limit, report_hang
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import choose_messages
 from aggregator.output.structured import remove_locals
@@ -25,6 +25,7 @@ from aggregator.reporters.job import (
     prepare_client,
     starts_ranks,
 )
+from aggregator.times import format_duration
 
 TICKS_PER_LIMIT = 50
 SHORTEST_TICK, LONGEST_TICK = 0.05, 5.0  # seconds
@@ -108,7 +109,7 @@ class Silence:
         client = prepare_client(self._service, self._read_names())
         if client is None:
             return
-        name, limit = self._name, describe_limit(self._limit)
+        name, limit = self._name, format_duration(self._limit)
         subject = (
             name if self._service in (name, name.partition(".")[0]) else f"{name} ({self._service})"
         )

@@ -9,14 +9,13 @@ from typing import Any, cast
 from aggregator.limits import HISTORY_DAYS
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
-from aggregator.times import seconds_since
+from aggregator.times import DAY, HOUR, MINUTE, describe_duration, seconds_since
 from node.api.schemas.errors import DecisionRow, ErrorRow, Event, IssueRef, Listed, Shares
 from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
 from node.api.schemas.status import Status
 
 NAME = 11  # characters of the name of an error that people see
-UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
 _OF_OPEN_ISSUE = {
     each.name
     for each in (Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED)
@@ -118,20 +117,15 @@ def ago(moment: str) -> str:
     if not moment:
         return ""
     seconds = time.time() - datetime.fromisoformat(moment).timestamp()
-    for unit, length in UNITS:
-        if seconds >= length:
-            return f"{seconds // length:.0f} {unit} ago"
+    for unit in (DAY, HOUR, MINUTE):
+        if seconds >= unit:
+            return f"{describe_duration(seconds // unit * unit, short=True)} ago"
     return "just now"
 
 
 def duration(seconds: int | None) -> str:
     """`5 min`; a dash if it is unknown."""
-    if seconds is None:
-        return "-"
-    return next(
-        (f"{seconds / length:.0f} {unit}" for unit, length in UNITS if seconds >= 1.5 * length),
-        f"{seconds} s",
-    )
+    return "-" if seconds is None else describe_duration(seconds, short=True)
 
 
 def workflow_state(red_since: str | None) -> str:
@@ -259,7 +253,7 @@ def count_text(count: int, at_least: bool) -> str:
 
 def period_note(since: str) -> str:
     """Empty unless a valid period goes further back than the counts."""
-    is_longer = since.strip() and seconds_since(since, time.time()) >= (HISTORY_DAYS + 1) * 86_400
+    is_longer = since.strip() and seconds_since(since, time.time()) >= (HISTORY_DAYS + 1) * DAY
     return ONLY_RECENT if is_longer else ""
 
 

@@ -5,8 +5,8 @@ import time
 from aggregator.limits import HISTORY_DAYS
 from aggregator.search.filters import ERROR_FILTERS, spell_states
 from aggregator.search.query import find_pairs, remove_pairs, unwrap
-from aggregator.text import join_with_and, plural, truncate
-from aggregator.times import read_duration, seconds_since
+from aggregator.text import join_with_and, truncate
+from aggregator.times import DAY, describe_duration, format_duration, read_duration, seconds_since
 from node.api.schemas.errors import ErrorFilter, ErrorPage
 from node.api.words.answers import ONLY_SAMPLES, safe
 
@@ -14,8 +14,6 @@ _QUOTED = 60  # bytes of a search text or a value
 _ONLY_SOME_WORDS = (
     "A search for words reads only a few occurrences of each error, so try the whole message."
 )
-_DAY = 86_400  # seconds
-_UNITS = (("day", _DAY), ("hour", 3_600), ("minute", 60))
 
 
 def explain_no_match(wanted: ErrorFilter, page: ErrorPage, where: str = "") -> str:
@@ -56,12 +54,12 @@ def _quote(text: str) -> str:
 
 
 def _describe_period(wanted: ErrorFilter, page: ErrorPage) -> str:
-    since, longest = wanted.since.strip(), HISTORY_DAYS * _DAY
+    since, longest = wanted.since.strip(), HISTORY_DAYS * DAY
     seconds = seconds_since(since, time.time()) if since else longest if wanted.text else page.lookback
     if since and seconds < longest and not read_duration(since):
         return f"since {safe(since)}"
     seconds = round(min(seconds, longest))
-    fitting = (each for each in _UNITS if not seconds % each[1])
-    unit, length = next(fitting, ("second", 1))
-    period = "24 hours" if seconds == _DAY else plural(seconds // length, unit).removeprefix("1 ")
+    words = "24 hours" if seconds == DAY else describe_duration(seconds)
+    # A rounded period would be untrue: a search of 62 hours has not covered 3 days.
+    period = words.removeprefix("1 ") if read_duration(words) == seconds else format_duration(seconds)
     return f"in the last {period}"

@@ -15,6 +15,7 @@ from aggregator.pulls.causes.train import MOST, Example, Training, train
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
 from aggregator.text import UNREADABLE, plural
+from aggregator.times import describe_duration
 from node.api.client import Unreachable
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage, become_owner
 from node.cli.tables import table
@@ -46,21 +47,13 @@ def describe_report(report: FixReport) -> str:
             row.green,
             row.merged,
             row.came_back,
-            describe_time(row.seconds_to_fix),
+            "-" if row.seconds_to_fix is None else describe_duration(row.seconds_to_fix),
         )
         for row in report.fixers
     ]
     columns = ("FIXER", "PROPOSED", "GREEN", "MERGED", "CAME BACK", "TIME TO FIX")
     first = table(("ERRORS BY CAUSE", *months), causes, "No errors yet.")
     return f"{first}\n\n{table(columns, fixers, 'No pull requests yet.')}"
-
-
-def describe_time(seconds: float | None) -> str:
-    if seconds is None:
-        return "-"
-    if seconds < 2 * 3600:
-        return plural(round(seconds / 60), "minute")
-    return f"{seconds / 3600:.0f} hours" if seconds < 2 * 86_400 else f"{seconds / 86_400:.0f} days"
 
 
 def train_model(cli: Cli, custom: str = "") -> Answer:

@@ -83,6 +83,8 @@ async def test_errors_of_an_outage_have_its_assignees_unless_they_have_their_own
     ("wanted", "text"),
     [
         ({}, "No errors occurred in the last 24 hours."),
+        ({"since": "36h"}, "No errors occurred in the last 36 hours."),
+        ({"since": "62h"}, "No errors occurred in the last 62h."),
         ({"text": "timeout"}, 'No errors match "timeout" in the last 30 days.' + WORDS),
         (
             {"text": '"no route"', "since": "90d"},

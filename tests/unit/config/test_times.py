@@ -14,6 +14,8 @@ from aggregator.times import (
     HOUR,
     LONGEST,
     BadTimeError,
+    describe_duration,
+    format_duration,
     read_duration,
     seconds_since,
     seconds_until,
@@ -123,3 +125,24 @@ def test_any_text_is_a_time_or_is_refused(text):
             assert 0 <= read(text, NOW) <= LONGEST
     with suppress(BadTimeError):
         read_mute(text, NOW)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "exact", "words", "short"),
+    [
+        (0, "0s", "0 seconds", "0 s"),
+        (0.25, "0.25s", "0 seconds", "0 s"),
+        (1, "1s", "1 second", "1 s"),
+        (90, "90s", "90 seconds", "90 s"),
+        (900, "15m", "15 minutes", "15 min"),
+        (3_600, "1h", "1 hour", "1 h"),
+        (5_400, "90m", "90 minutes", "90 min"),
+        (86_399, "86399s", "24 hours", "24 h"),
+        (86_400, "24h", "1 day", "1 d"),
+        (62 * 3_600, "62h", "3 days", "3 d"),
+        (604_800, "7d", "7 days", "7 d"),
+    ],
+)
+def test_duration_is_written_exactly_or_rounded(seconds, exact, words, short):
+    assert (format_duration(seconds), read_duration(exact)) == (exact, seconds)
+    assert (describe_duration(seconds), describe_duration(seconds, short=True)) == (words, short)

@@ -14,7 +14,7 @@ GraphQL reports its errors with status 200, even a rate limit. PyGithub raises t
 
 import ssl
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from email.utils import parsedate_to_datetime
 from typing import Any, cast
 
@@ -219,9 +219,9 @@ def date_of(headers: Mapping[str, Any], default: float = 0.0) -> float:
 
 def _wait(headers: Mapping[str, str], now: float) -> float:
     """Seconds to wait: `Retry-After`, else until the reset of a limit that is used up, else 60."""
-    after = headers.get("retry-after", "")
-    if after.isdigit():
-        return min(max(float(after), 1.0), LONGEST_WAIT)
+    with suppress(urllib3.exceptions.InvalidHeader, ValueError, OverflowError):
+        asked = urllib3.Retry().parse_retry_after(headers.get("retry-after", ""))
+        return min(max(float(asked), 1.0), LONGEST_WAIT)
     reset = headers.get("x-ratelimit-reset", "")
     if headers.get("x-ratelimit-remaining") != "0" or not reset.isdigit():
         return LIMIT_WAIT

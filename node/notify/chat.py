@@ -4,7 +4,6 @@ An address is a secret. Apprise logs addresses and the answers of servers, so it
 """
 
 import logging
-import time
 from collections.abc import Callable
 from functools import partial
 
@@ -121,7 +120,7 @@ async def _post(post: Callable[[], bool], seconds: float, spare: float) -> str:
         if is_over or not pauses:
             trouble = f"kept refusing the message with status {status}"
             return False
-        pause = targets.choose_pause(pauses.pop(0), retry_after, time.time())
+        pause = targets.choose_pause(pauses.pop(0), retry_after)
         scope.deadline = trio.current_time() + pause + seconds + spare
         await trio.sleep(pause)
         return not is_over

@@ -6,13 +6,11 @@ Titles and services may come from a hostile program. So no text can move the cur
 import os
 import shutil
 import sys
-import textwrap
-import unicodedata
-from bisect import bisect
 from collections.abc import Iterable, Sequence
-from itertools import accumulate, zip_longest
+from itertools import zip_longest
 
 from node.api.words.answers import NAME, ago, literal, printable, safe, why
+from node.api.words.width import cut, display_width, pad, wrap_lines
 
 __all__ = [
     "BOLD",
@@ -20,6 +18,7 @@ __all__ = [
     "NAME",
     "NARROW",
     "ago",
+    "display_width",
     "fields",
     "literal",
     "paint",
@@ -33,7 +32,7 @@ BOLD = "1"
 SEVERITIES = {"critical": "1;31", "high": "31"}  # ANSI styles
 GAP = "  "
 LABEL = 15  # columns that the name of a field usually takes at most
-NARROW = 20  # characters that the last column always has
+NARROW = 20  # columns that the last column always has
 
 
 def table(
@@ -46,7 +45,7 @@ def table(
     lines = [[safe(cell) for cell in row] for row in rows]
     if not lines:
         return empty
-    widths = [max(map(len, column)) for column in zip(columns, *lines, strict=True)]
+    widths = [max(map(display_width, column)) for column in zip(columns, *lines, strict=True)]
     widths[-1] = 0
     room = sys.maxsize
     if sys.stdout.isatty():
@@ -59,23 +58,15 @@ def table(
     return "\n".join(shown)
 
 
-def cut(text: str, room: int) -> str:
-    """`text` in at most `room` columns. A Chinese character or an emoji takes two columns."""
-    if 2 * len(text) <= room:
-        return text
-    ends = list(accumulate(1 + (unicodedata.east_asian_width(each) in "WF") for each in text))
-    return text if ends[-1] <= room else text[: bisect(ends, room - 1)].rstrip("…") + "…"
-
-
 def join_cells(cells: Sequence[str], widths: Sequence[int]) -> str:
-    return GAP.join(cell.ljust(width) for cell, width in zip(cells, widths, strict=True)).rstrip()
+    return GAP.join(pad(cell, width) for cell, width in zip(cells, widths, strict=True)).rstrip()
 
 
 def fields(pairs: Iterable[tuple[str, object]]) -> str:
     """Names and values, one pair a line."""
     shown = [(safe(name) if name else "", safe(value)) for name, value in pairs]
-    width = max((len(name) for name, _ in shown), default=0)
-    return "\n".join(f"{paint(name.ljust(width), BOLD)}{GAP}{value}" for name, value in shown)
+    width = max((display_width(name) for name, _ in shown), default=0)
+    return "\n".join(f"{paint(pad(name, width), BOLD)}{GAP}{value}" for name, value in shown)
 
 
 def wrap(text: str, indent: int) -> list[str]:
@@ -83,7 +74,7 @@ def wrap(text: str, indent: int) -> list[str]:
     if not sys.stdout.isatty():
         return [text]
     width = max(shutil.get_terminal_size().columns - indent, NARROW)
-    return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
+    return wrap_lines(text, width, break_long_words=False)
 
 
 def wrap_fields(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -69,13 +69,14 @@ class DryRun:
                 )
 
     def close(self) -> None:
-        width = max([len("SERVICE"), *(len(service) for service, _ in self._counts)])
+        width = max([len("SERVICE"), *(_measure(service) for service, _ in self._counts)])
         if self._shown:
             print(file=sys.stderr)
         if self._counts:
             print(f"{'TIMES':>7}  {'SERVICE':<{width}}  ERROR")
         for key, count in self._counts.most_common():
-            print(_format_row(f"{count:>7,}  {key[0]:<{width}}  ", self._titles[key]))
+            padding = " " * (width - _measure(key[0]))
+            print(_format_row(f"{count:>7,}  {key[0]}{padding}  ", self._titles[key]))
 
     def summarize(self, lines: int) -> str:
         errors = len(self._counts)
@@ -107,11 +108,21 @@ def _name_roughly(_service: str, type: str, message: str, stack: str) -> Named:
     return hash((title, functions)), title[:TITLE_CHARS], []
 
 
+def _measure(text: str) -> int:
+    """The terminal columns of `text`. Without an extra such as [light], each character counts as one column."""
+    try:
+        from node.cli.tables import display_width
+
+        return display_width(text)
+    except ImportError:
+        return len(text)
+
+
 def _format_row(start: str, title: str) -> str:
     row = "".join(char if char.isprintable() else " " for char in start + title)
     encoding = sys.stdout.encoding or "utf-8"
     row = row.encode(encoding, "replace").decode(encoding)
     if not sys.stdout.isatty():
         return row
-    width = max(shutil.get_terminal_size().columns, len(start) + 20)
-    return textwrap.fill(row, width, subsequent_indent=" " * len(start))
+    width = max(shutil.get_terminal_size().columns, _measure(start) + 20)
+    return textwrap.fill(row, width, subsequent_indent=" " * _measure(start))

@@ -14,6 +14,7 @@ from node.api.schemas.errors import DecisionRow, ErrorRow, Event, IssueRef, List
 from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
 from node.api.schemas.status import Status
+from node.api.words.width import cut
 
 NAME = 11  # characters of the name of an error that people see
 _OF_OPEN_ISSUE = {
@@ -363,10 +364,10 @@ def environments_of(row: ErrorRow) -> list[str]:
     return sorted(filter(None, row.environments), key=lambda name: -row.environments[name])
 
 
-def first_of(names: Sequence[str], chars: int = 40) -> str:
-    """`production +2`."""
+def first_of(names: Sequence[str], room: int = 40) -> str:
+    """`production +2`. The name takes at most `room` columns."""
     first, *others = names or [""]
-    first = first if len(first) <= chars else f"{first[: chars - 1]}…"
+    first = cut(first, room)
     return f"{first} +{len(others)}" if others else first
 
 

@@ -6,8 +6,9 @@ import sys
 from aggregator.text import restore
 from node.api.schemas.digest import Digest
 from node.api.words.digest import Line, write_digest
+from node.api.words.width import cut, display_width
 from node.cli.command import Answer, Cli
-from node.cli.tables import BOLD, NARROW, cut, paint, safe, wrap
+from node.cli.tables import BOLD, NARROW, paint, safe, wrap
 
 _LONG_ENDING = 44  # columns
 
@@ -28,9 +29,9 @@ def _fit(line: Line) -> str:
     text, ending = safe(restore(line.text)), line.ending and safe(restore(line.ending))
     if sys.stdout.isatty():
         columns = shutil.get_terminal_size().columns
-        room = max(columns - len(ending), NARROW)
+        room = max(columns - display_width(ending), NARROW)
         # Long facts, such as several environments, get their own line instead of crowding out the title.
-        if len(text) > room and len(ending) > _LONG_ENDING:
+        if display_width(text) > room and display_width(ending) > _LONG_ENDING:
             return f"{cut(text, columns)}\n {ending}"
         text = cut(text, room)
     return text + ending

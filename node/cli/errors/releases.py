@@ -23,6 +23,7 @@ from node.api.schemas.releases import (
 from node.api.words import releases as words
 from node.api.words.callers import MUTED_BEFORE, describe_judged_caller
 from node.api.words.links import describe_link, explain_links, write_split_command
+from node.api.words.width import display_width
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
 from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
 from node.config import SetupError
@@ -188,7 +189,9 @@ def _fit_list(columns: Sequence[str], rows: Sequence[Sequence[object]]) -> str:
     """If long names leave no room on a terminal, omit columns that `releases show` also has."""
     cells = dict(zip(columns, zip(*rows, strict=True), strict=True))
     for optional in ("BASELINE", "FIRST SEEN"):
-        widths = [max(len(safe(each)) for each in (name, *column)) for name, column in cells.items()]
+        widths = [
+            max(display_width(safe(each)) for each in (name, *column)) for name, column in cells.items()
+        ]
         width = sum(widths) + len(GAP) * (len(widths) - 1)
         if sys.stdout.isatty() and width > shutil.get_terminal_size().columns:
             del cells[optional]

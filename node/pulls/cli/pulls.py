@@ -3,7 +3,6 @@
 import re
 import shutil
 import sys
-import textwrap
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -20,6 +19,7 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_text
+from node.api.words.width import wrap_lines
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.errors.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
@@ -133,7 +133,7 @@ def wrap_states(rows: list[PullRow]) -> Iterator[tuple[str, ...]]:
     used = max(map(len, ["PULL REQUEST", *names])) + max(map(len, ["CREATED", *ages])) + 3 * len(GAP)
     room = min(max(shutil.get_terminal_size().columns - used - NARROW, len("requested,")), STATE_CHARS)
     for row, name, age in zip(rows, names, ages, strict=True):
-        state = textwrap.wrap(state_text(row), room) if sys.stdout.isatty() else [state_text(row)]
+        state = wrap_lines(state_text(row), room) if sys.stdout.isatty() else [state_text(row)]
         yield from zip_longest([name], state, [age], [row.title], fillvalue=" ")
 
 
@@ -143,7 +143,7 @@ def wrap_reason(row: PullRow) -> Iterator[tuple[str, str]]:
     why = row.why or "its issue is assigned to Copilot"
     if why == CHECKING:
         why += f" ({row.fixer}, started {ago(row.at)})"
-    lines = textwrap.wrap(why, room, break_on_hyphens=False) if sys.stdout.isatty() else [why]
+    lines = wrap_lines(why, room) if sys.stdout.isatty() else [why]
     name = name_for_people(row.group, row.repository)
     title = f"{name} {row.title}".strip() if "#" in name else row.title
     return zip_longest([row.group[:NAME]], filter(None, [title, *lines]), fillvalue=" ")

@@ -1,6 +1,7 @@
 """Tables fit the terminal, and show the text of an error without its control characters."""
 
 import json
+import subprocess
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.queries import Queries
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
-from node.api.words.answers import problems_in
+from node.api.words.answers import first_of, problems_in
 from node.cli import tables
 from node.cli.command import format_json
 from node.cli.errors.detail import detail_text
@@ -90,3 +91,30 @@ def test_a_wide_character_takes_two_columns() -> None:
         ("満" * 39, "満" * 38 + "…"),
     ):
         assert tables.table(("N", "TITLE"), [(1, title)], "") == f"N  TITLE\n1  {shown}"
+
+
+def test_cells_and_fields_are_padded_by_their_width() -> None:
+    rows = [("決済サービス", "a"), ("cafe\u0301", "b"), ("🚀", "c"), ("shop", "d")]
+    padded = ["決済サービス  a", "cafe\u0301          b", "🚀            c", "shop          d"]
+    assert tables.table(("SERVICE", "N"), rows, "").split("\n") == ["SERVICE       N", *padded]
+    assert tables.fields(rows).split("\n") == padded
+
+
+def test_a_long_name_is_cut_by_its_width() -> None:
+    assert first_of(["決済サービス", "shop"], 12) == "決済サービス +1"
+    assert first_of(["決済サービス", "shop"], 8) == "決済サ… +1"
+    assert first_of(["cafe\u0301 au lait"], 5) == "cafe\u0301…"
+
+
+@pytest.mark.usefixtures("terminal")
+def test_wide_words_are_wrapped_by_their_width() -> None:
+    assert tables.wrap("決済サービス 決済サービス shop", 60) == ["決済サービス 決済", "サービス shop"]
+
+
+@pytest.mark.long
+def test_a_table_without_wide_characters_does_not_load_wcwidth() -> None:
+    code = (
+        "import sys; from node.cli.errors.listing import BARS, table;"
+        "table(('A', 'B'), [(BARS + '↑≥…', 'x')], ''); sys.exit('wcwidth' in sys.modules)"
+    )
+    assert subprocess.run([sys.executable, "-c", code]).returncode == 0

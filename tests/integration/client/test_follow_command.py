@@ -116,6 +116,12 @@ def test_dry_run_counts_recent_entries_and_leaves_nothing_behind(machine, node, 
 
 
 @pytest.mark.long
+def test_dry_run_pads_a_service_by_its_width(machine):
+    out, _ = machine.run("--dry-run", "--service", "決済サービス", given="ERROR jam\n")
+    assert out.split("\n")[:2] == ["  TIMES  SERVICE       ERROR", "      1  決済サービス  Error: jam"]
+
+
+@pytest.mark.long
 def test_dry_run_learns_the_patterns_of_a_node(machine):
     log = "".join(f"ERROR could not bill the tenant {each}orth this month\n" for each in "bcdfghjklmnp")
     (row,) = read_rows(machine.run("--dry-run", given=log * 2)[0])

@@ -157,6 +157,13 @@ _PEM_LINE = rf"(?:(?>{_GAP}*)(?:(?:Proc-Type|DEK-Info|Comment|Version): [^\n\\]{
 _PEM_REST = rf"(?:(?>{_GAP}*)[A-Za-z0-9+/=]{{1,76}}+(?=\s*+(?>(?:\\{{1,3}}[nr])*)(?:\Z|-)))"
 _END = r"-----END [A-Z0-9 ]{0,40}PRIVATE KEY(?: BLOCK)?-----"
 _IDENTIFIED = r"identified (?:with '?\w{1,32}+'? )?by"  # before a password in SQL
+_GITHUB_TOKEN = r"gh[pousr]_[A-Za-z0-9._\-]{10,}+"  # noqa: S105  # This is a pattern.
+_INVITATION_START = (
+    # A hexadecimal id may end in ea1, so inside a word only a very long match counts.
+    r"ea1_(?=[\w\-]{100})|(?:(?<![A-Za-z0-9])|(?<=\\[nrt])|(?<=%\w\w))ea1_(?=[\w\-]{40})"
+    # The second form needs the encoded name of its first field, because a wider rule would rename other errors.
+    r"|ea2_[g-j][aq6K]RuYW1l"
+)
 
 SHAPES: tuple[Shape, ...] = (
     # A whole key, or one whose end was cut off: then everything that still looks like its body.
@@ -179,11 +186,12 @@ SHAPES: tuple[Shape, ...] = (
         r"(?P<head>Private-Lines: \d{1,4}\s)(?>(?:\s*+[A-Za-z0-9+/=]{4,}+)+)(?P<tail>)",
         _replace_key,
     ),
-    Shape("ghp_|gho_|ghu_|ghs_|ghr_", r"gh[pousr]_[A-Za-z0-9._\-]{10,}+"),
-    # Our own invitations. A hexadecimal id may end in ea1, so inside a word only a very long match counts.
-    Shape("ea1_", r"ea1_[\w\-]{100,}+|(?:(?<![A-Za-z0-9])|(?<=\\[nrt])|(?<=%\w\w))ea1_[\w\-]{40,}+"),
-    # Only with the encoded name of its first field, because a wider rule would rename other errors.
-    Shape("ea2_", r"ea2_[g-j][aq6K]RuYW1l[\w\-]*+"),
+    # These secrets share one shape, because the random part of an invitation may contain a prefix such as `ghp_`.
+    # A separate shape would cut that invitation in two, and so give its error another name.
+    Shape(
+        "ghp_|gho_|ghu_|ghs_|ghr_|ea1_|ea2_",
+        rf"{_GITHUB_TOKEN}|(?:{_INVITATION_START})(?>(?:{_GITHUB_TOKEN}|[\w\-])*)",
+    ),
     Shape("github_pat_", r"github_pat_[A-Za-z0-9_]{10,}+"),
     Shape("glpat-|gldt-|glrt-|glptt-|glft-", r"gl(?:pat|dt|rt|ptt|ft)-[A-Za-z0-9_\-.]{10,}+"),
     Shape(

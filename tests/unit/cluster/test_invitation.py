@@ -173,3 +173,16 @@ def test_invitation_of_one_role_is_refused_in_a_token_of_the_other():
 def test_ip_address_needs_a_peer_id():
     with pytest.raises(BadToken, match="invalid address"):
         read_invitation(line(token(addresses=["/ip4/192.0.2.1/tcp/4718"])))
+
+
+@pytest.mark.parametrize("prefix", ["ghp_", "gho_", "ghu_", "ghs_", "ghr_", "ea1_"])
+def test_invitation_that_contains_the_prefix_of_another_secret_is_redacted_as_one(prefix: str) -> None:
+    """Most of an invitation is random, so it may contain any four characters."""
+    for text in (LINE, second_form(msgspec.structs.asdict(OPEN))):
+        for at in range(len("ea2_hqRuYW1l"), len(text) + 1, 7):
+            assert redact_text(f"got {text[:at]}{prefix}{text[at:]} here") == f"got {REDACTED} here"
+
+
+def test_github_token_with_dots_is_redacted_whole_next_to_an_invitation() -> None:
+    github_token = "gh" + "s_1234567_header.payload.signature"
+    assert redact_text(LINE + github_token) == redact_text(github_token + LINE) == REDACTED

@@ -1,17 +1,15 @@
 """Creates a fleet with real daemons and the real command line, then changes its key and bans a member."""
 
 import contextlib
-import io
 import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 
-from node.cli.command import Cli, execute
+from node.cli.command import Cli
 from node.cli.fleet.bans import ban, rotate_key
 from node.cli.fleet.init import init
 from node.cli.fleet.invite import invite
@@ -20,6 +18,7 @@ from node.cli.fleet.status import machines
 from node.cluster import fleet_file
 from tests.fleet.founding import reserve
 from tests.fleet.harness import DaemonProcess
+from tests.integration.command_line import run_verb
 from tests.integration.run_cli import Ran
 
 PATIENCE = 120.0  # seconds; much more than a busy machine needed
@@ -37,15 +36,10 @@ class Machine(DaemonProcess):
         super().__init__(directory, environment=self.variables)
 
     def do(self, verb: Callable[..., Any], *, stdin: str = "", **given: Any) -> Ran:
-        out, err = io.StringIO(), io.StringIO()
         environment = {"HOME": str(self.directory), **self.variables}
-        with (
-            contextlib.redirect_stdout(out),
-            contextlib.redirect_stderr(err),
-            patch("sys.stdin", io.StringIO(stdin)),
-        ):
-            code = execute(verb, Cli(self.config, environment=environment), given, as_json=True)
-        return Ran(code, out.getvalue(), err.getvalue())
+        return run_verb(
+            verb, Cli(self.config, environment=environment), given, as_json=True, stdin=stdin
+        )
 
     def peer(self) -> str:
         return self.file().member.peer

@@ -1,10 +1,12 @@
 """Lets a release write its fixture: `python -m tests.upgrade.record CHECKOUT`, after `make setup` in that checkout.
 
 The machine needs bubblewrap, because the release checks a fix in its sandbox, and because `programs.py` uses it.
+It also needs a package index, from which the release installs its coding agent.
 
 Three machines form a fleet on loopback, count errors and file them on the GitHub stand-in. Their operator replaces
 keys, bans the third machine and makes decisions. The archive has the files of the first two machines, and of a light
 node. The JSON file has what the first one showed, and what GitHub held. The keys in the archive protect nothing.
+The archive also has the database of `fixer`, a machine outside the fleet whose coding agent could not reach its model.
 """
 
 import json
@@ -23,11 +25,13 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.state import Decision
 from tests.fleet.founding import reserve
-from tests.fleet.shop import Shop
+from tests.fleet.shop import Shop, eventually
 from tests.fleet.workflows import Workflows
 from tests.free_text import make_phrases
+from tests.integration.projects import INDEX
 from tests.integration.standin import started
 from tests.refactorings import make_failure
+from tests.releases import unpack_release
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
 from tests.upgrade.programs import (
@@ -45,6 +49,7 @@ from tests.upgrade.stored import (
     BEFORE_0_13,
     BEFORE_0_18,
     BEFORE_0_25,
+    BEFORE_0_29,
     FIRST_RELEASES,
 )
 
@@ -81,6 +86,19 @@ MODULES = {"1.0": "orders", "1.1": "pricing", "1.2": "totals"}
 FREE_TEXT = [
     {"message": f"cannot read the date {each}", "service": "diary"} for each in make_phrases(61)
 ]
+# Release 0.25.0 has kept a part of the random id in the name of each error. The key says what happens to its link.
+RENAMED = {
+    role: {"message": f"{text} V1StGXR8_ZdHi-myT5kqa", "service": "archive"}
+    for role, text in {
+        "filed": "cannot resume upload",
+        "muted": "no thumbnail exists for",
+        "split": "a lock is still held by",
+    }.items()
+}
+# These pages call one faulty function. A person splits `refund` off, and `offers` first fails after the upgrade.
+PAGES = ("cart", "search", "account", "refund")
+# The duplicate gets the lower number, so only the stored decision says that the issue of the original stays open.
+DUPLICATES = {"duplicate": error(60, service="stock"), "original": error(61, service="stock")}
 SESSION = bytes(range(16))
 SPOOL = """
 import os, sys
@@ -105,6 +123,11 @@ def fail_in(release, role, **fields):
     """Return the record of a bug in `MOVED`, with the stack trace that it has in this release."""
     calls = f"app.main: {MOVED[role]}(order)", f"{MODULES[release]}.{MOVED[role]}: 490 / order.{role}"
     return make_failure(*calls, service="cart", release=release) | fields
+
+
+def fail_on_page(page, **fields):
+    calls = f"views.{page}: show_{page}(order)", "money.total: return order['gross']"
+    return make_failure(*calls, kind="KeyError", message="'gross'", service="pages") | fields
 
 
 def use_features_of_0_9(machine):
@@ -136,6 +159,32 @@ def count_in_the_past(machine):
     with machine:
         machine.report(ERRORS["earlier"], ERRORS["earlier"] | {"service": "mail", "release": "0.9"})
     machine.skew = 0
+
+
+def count_under_old_names(machine):
+    """Four hours ago, the machine still ran 0.25.0. Returns that version's names for the errors in `RENAMED`."""
+    own_source = machine.environment["PYTHONPATH"]
+    machine.environment["PYTHONPATH"] = str(unpack_release("88f5eb57"))
+    machine.skew, names = -4 * 3_600, {}
+    with machine:
+        for role, each in RENAMED.items():
+            known = machine.counts().keys()
+            machine.report(each | {"count": 3 if role == "filed" else 1})
+            (names[role],) = machine.counts().keys() - known
+        machine.cli("mute", names["muted"])
+        file_error(machine, names["filed"])
+    machine.environment["PYTHONPATH"], machine.skew = own_source, 0
+    return names
+
+
+def file_error(machine, name):
+    """Return the number of the error's issue."""
+
+    def find_issue():
+        machine.ask("bundle", dry_run=False)
+        return machine.ask(f"errors/{name}")["errors"][0]["issue"]
+
+    return machine.wait(find_issue, f"the issue of {name}")["number"]
 
 
 def roll_back_in_the_past(machine):
@@ -345,6 +394,67 @@ def use_features_of_0_25(first, shop):
     file_until(lambda: "no longer runs" in shop.issue(number)["body"], "the line about the rollback")
 
 
+def use_features_of_0_29(first, shop, old_names):
+    """An upgrade links three names, four callers become one bug, and a person closes an issue as a duplicate."""
+
+    def list_linked():
+        return {role for role, name in old_names.items() if first.ask(f"errors/{name}")["links"]}
+
+    first.report(*RENAMED.values())
+    first.wait(lambda: list_linked() == RENAMED.keys(), "the links of the upgrade")
+    first.cli("split", sign_group(RENAMED["split"]), old_names["split"])
+
+    first.report(*map(fail_on_page, PAGES))
+    head = sign_group(fail_on_page(PAGES[0]))
+    first.wait(lambda: len(first.ask(f"errors/{head}")["callers"]) == len(PAGES), "the joined callers")
+    file_error(first, head)
+    first.cli("split", sign_group(fail_on_page("refund")))
+
+    numbers = {}
+    for role, each in DUPLICATES.items():
+        first.report(each | {"count": 3})
+        numbers[role] = file_error(first, sign_group(each))
+    first.cli("mute", sign_group(DUPLICATES["duplicate"]))
+    shop.act("close", numbers["duplicate"], duplicate_of=numbers["original"])
+    first.report(DUPLICATES["duplicate"])
+    first.wait(
+        lambda: first.ask("bundle", dry_run=False) and read_duplicates(first)["original"]["joined"],
+        "the merge of the duplicate",
+    )
+
+
+def miss_model(directory, checkout, stack):
+    """The real coding agent tries to fix an error, but no server listens at the address of its model.
+
+    This machine has a repository of its own, because the agent would also try to fix every issue of the fleet.
+    """
+    hub = stack.enter_context(started())
+    hub.steer("/commits", {"files": {"mean.py": "def mean(values): return sum(values) / len(values)\n"}})
+    machine = Machine(directory, hub, reserve(stack), files=True, checkout=checkout)
+    machine.environment |= INDEX
+    settings = {
+        "repositories": [hub.repository],
+        "model": "openai/coder",
+        "model_url": f"http://127.0.0.1:{reserve(stack)}/v1",
+        "environment": list(INDEX),
+    }
+    with (directory / "config.toml").open("a") as file:
+        file.write(
+            "[pulls]\n" + "".join(f"{name} = {json.dumps(each)}\n" for name, each in settings.items())
+        )
+
+    def find_absence():
+        values = {kind: value for kind, _, value in read_decisions(machine)}
+        return "tries again" in values.get("pull", {}).get("why", "") and values["model-away"]
+
+    failure = make_failure("mean.mean: return sum(values) / len(values)", count=3)
+    with machine:
+        machine.report(failure)
+        file_error(machine, sign_group(failure))
+        absence = eventually(find_absence, "the attempt of the agent", 600, shown=machine.log)
+    return {"group": sign_group(failure), "repository": hub.repository, **absence}
+
+
 def serve_web_page(machine, port):
     """Return the addresses of the page and the tokens of coding agents, which users keep in their own settings."""
     command = [
@@ -392,6 +502,22 @@ def read_moved(machine):
         role: [machine.ask(f"errors/{sign_group(fail_in(release, role))}") for release in ("1.0", "1.1")]
         for role in MOVED
     }
+
+
+def read_renamed(machine, old_names):
+    """Return the details of both names of each error in `RENAMED`, the older name first."""
+    return {
+        role: [machine.ask(f"errors/{name}") for name in (old_names[role], sign_group(each))]
+        for role, each in RENAMED.items()
+    }
+
+
+def read_callers(machine, pages=PAGES):
+    return {page: machine.ask(f"errors/{sign_group(fail_on_page(page))}") for page in pages}
+
+
+def read_duplicates(machine):
+    return {role: machine.ask(f"errors/{sign_group(each)}") for role, each in DUPLICATES.items()}
 
 
 def read_free_text(machine):
@@ -486,6 +612,20 @@ def describe_0_25(machine, shop):
     }
 
 
+def describe_0_29(machine, shop, old_names, later_claims):
+    callers, duplicates = read_callers(machine), read_duplicates(machine)
+    groups = [old_names["filed"], callers["cart"]["group"], *map(sign_group, DUPLICATES.values())]
+    (closed,) = (each for each in shop.issues() if each["duplicate_of"])
+    return {
+        "old_names": old_names,
+        "renamed": read_renamed(machine, old_names),
+        "callers": callers,
+        "duplicates": duplicates,
+        "duplicate_closing": {name: closed[name] for name in ("number", "duplicate_of", "closed_at")},
+        "later_claims": later_claims | {group: shop.claim(group) for group in groups},
+    }
+
+
 def without_owner(entry):
     entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "", ""
     return entry
@@ -501,10 +641,14 @@ def record(checkout, stack):
         Machine(home / name, hub, reserve(stack), files=name == "first", checkout=checkout)
         for name in ("first", "second", "third", "worker")
     )
+    if release not in BEFORE_0_29:
+        absence = miss_model(home / "fixer", checkout, stack)
     if release not in BEFORE_0_9:
         use_features_of_0_9(first)
     count_in_the_past(first)
     first.cli("init", "--name", "shop")
+    if release not in BEFORE_0_29:
+        old_names = count_under_old_names(first)
     if release not in BEFORE_0_25:
         roll_back_in_the_past(first)
     with first:
@@ -528,6 +672,8 @@ def record(checkout, stack):
                 own_faults = use_features_of_0_13(first, worker)
             if release not in BEFORE_0_25:  # The light node then receives the pattern in its next call.
                 use_features_of_0_25(first, shop)
+            if release not in BEFORE_0_29:
+                use_features_of_0_29(first, shop, old_names)
             if release not in BEFORE_0_18:
                 use_features_of_0_18(first, worker, stack)
             first.report(ERRORS["waiting"] | {"count": 3})
@@ -552,12 +698,16 @@ def record(checkout, stack):
                 shown |= {"releases": read_releases(first), "logged": read_logged(first, "lab-parcels")}
             if release not in BEFORE_0_25:
                 shown |= describe_0_25(first, shop) | {"web": serve_web_page(first, reserve(stack))}
+            if release not in BEFORE_0_29:
+                shown |= describe_0_29(first, shop, old_names, shown["later_claims"])
     if release not in BEFORE_0_4:
         first.cli("backup", "backup")
     if release not in FIRST_RELEASES:
         shown["decisions"] = msgspec.to_builtins(read_decisions(first))
     if release not in BEFORE_0_9:
         shown["months"] = read_months(first)
+    if release not in BEFORE_0_29:
+        shown["absence"] = absence
     if release not in BEFORE_0_18:
         fill_spool_of_0_18(first)
     first.python("-c", SPOOL, wrapper=isolate(first, BOOT))
@@ -568,6 +718,9 @@ def record(checkout, stack):
         for name in ("first/state", "first/spool", "first/backup", "second/state", "worker/state"):
             if (home / name).exists():
                 archive.add(home / name, name, filter=without_owner)
+        if release not in BEFORE_0_29:
+            for name in ("fixer/state", "fixer/state/state.db"):
+                archive.add(home / name, name, recursive=False, filter=without_owner)
 
 
 if __name__ == "__main__":

@@ -14,11 +14,13 @@ BEFORE_0_9 = (*BEFORE_0_4, "7725e72")
 BEFORE_0_13 = (*BEFORE_0_9, "4f0f847")
 BEFORE_0_18 = (*BEFORE_0_13, "0e419dd")
 BEFORE_0_25 = (*BEFORE_0_18, "79bb508")
+BEFORE_0_29 = (*BEFORE_0_25, "88f5eb5")
 SINCE_0_4 = [release for release in RELEASES if release not in BEFORE_0_4]
 SINCE_0_9 = [release for release in RELEASES if release not in BEFORE_0_9]
 SINCE_0_13 = [release for release in RELEASES if release not in BEFORE_0_13]
 SINCE_0_18 = [release for release in RELEASES if release not in BEFORE_0_18]
 SINCE_0_25 = [release for release in RELEASES if release not in BEFORE_0_25]
+SINCE_0_29 = [release for release in RELEASES if release not in BEFORE_0_29]
 
 
 def unpack(release, directory):

@@ -29,6 +29,7 @@ from tests.upgrade.stored import RELEASES, SINCE_0_9, unpack
 
 KINDS_OF_0_3 = ("rule", "pattern", "resolve", "erase", "job")
 KINDS_OF_0_4 = (*KINDS_OF_0_3, "invitation", "filer")
+KINDS_OF_0_25 = (*KINDS_OF_0_4, "warned", "labels", "runs", "continues")
 KILLED = """
 import itertools, os, pathlib, sys
 from node.store import database
@@ -98,7 +99,8 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
         ("4f0f847", (*KINDS_OF_0_4, "warned")),
         ("0e419dd", (*KINDS_OF_0_4, "warned", "labels")),
         ("79bb508", (*KINDS_OF_0_4, "warned", "labels", "runs")),
-        ("88f5eb5", (*KINDS_OF_0_4, "warned", "labels", "runs", "continues")),
+        ("88f5eb5", KINDS_OF_0_25),
+        ("c99da51", (*KINDS_OF_0_25, "caller", "duplicate", "upgraded")),
     ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):

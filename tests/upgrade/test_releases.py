@@ -4,22 +4,28 @@ import json
 import re
 import time
 from contextlib import ExitStack
+from datetime import datetime
 from itertools import pairwise
 
 import pytest
 
 from aggregator.github import ref
 from tests.fleet.founding import reserve
-from tests.fleet.shop import Shop
+from tests.fleet.shop import Shop, eventually
 from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, Machine
 from tests.upgrade.programs import HOST, keep_running
 from tests.upgrade.record import (
+    DUPLICATES,
     FREE_TEXT,
+    RENAMED,
     SESSION,
     fail_in,
+    fail_on_page,
+    read_callers,
+    read_duplicates,
     read_free_text,
     read_lifetimes,
     read_lists,
@@ -28,10 +34,11 @@ from tests.upgrade.record import (
     read_occurrences,
     read_records,
     read_releases,
+    read_renamed,
     read_web_secrets,
     sign_group,
 )
-from tests.upgrade.stored import RELEASES, SINCE_0_25, unpack
+from tests.upgrade.stored import RELEASES, SINCE_0_25, SINCE_0_29, unpack
 
 SAME = (
     "signature",
@@ -58,9 +65,26 @@ def restore_github(hub, before):
             Shop(hub, hub.repository).act(
                 "close", number, state_reason=issue.get("state_reason", "not_planned")
             )
+    if "duplicate_closing" in before:
+        restore_duplicate(Shop(hub, hub.repository), **before["duplicate_closing"])
     for group, claim in (before["claims"] | before.get("later_claims", {})).items():
         sha = hub.commit(None, json.dumps(claim))
         assert hub.post("git/refs", {"ref": ref(group), "sha": sha}).is_success
+
+
+def restore_duplicate(shop, number, duplicate_of, closed_at):
+    """The issue gets its recorded time of closing, because the node takes any other time for a new closing."""
+
+    def move_clock(seconds):
+        return shop.hub.steer("/clock", {"advance": seconds})
+
+    def close_again():
+        shop.act("reopen", number)
+        move_clock(datetime.fromisoformat(closed_at).timestamp() - move_clock(0)["now"])
+        return shop.act("close", number, duplicate_of=duplicate_of)["closed_at"] == closed_at
+
+    eventually(close_again, "the closing of the duplicate")
+    move_clock(-move_clock(0)["offset"])
 
 
 def point_at(machine, other):
@@ -215,6 +239,63 @@ def check_rollback_note(machine, shop, before):
     machine.wait(is_removed, "the removal of the line about the rollback")
 
 
+def read_issue_numbers(detail):
+    return [(row["issue"] or {}).get("number") for row in detail["errors"]]
+
+
+def check_joins(machine, before):
+    """The links of an upgrade, the callers and the duplicate stay joined, and what a person has split stays apart."""
+    renamed, callers = read_renamed(machine, before["old_names"]), read_callers(machine)
+    old_pairs = before["renamed"]
+    check_errors(
+        machine, {(role, at): each for role in old_pairs for at, each in enumerate(old_pairs[role])}
+    )
+    check_part(list_links(old_pairs), list_links(renamed))
+    versions = {
+        role: [link["since_version"] for link in new["links"]] for role, (_, new) in renamed.items()
+    }
+    assert versions == {"filed": ["0.29.0"], "muted": ["0.29.0"], "split": []}
+
+    check_errors(machine, before["callers"] | before["duplicates"])
+    for page, old in before["callers"].items():
+        check_part([old["group"], old["callers"]], [callers[page]["group"], callers[page]["callers"]])
+    assert [len(each["errors"]) for each in callers.values()] == [3, 3, 3, 1]
+
+
+def check_joins_apply(machine, before):
+    """Each joined error becomes frequent enough for an issue of its own, but it shares an issue or a mute."""
+    records = RENAMED["filed"], RENAMED["muted"], fail_on_page("search"), *DUPLICATES.values()
+    machine.report(*(each | {"count": 3} for each in records))
+    machine.ask("bundle", dry_run=False)
+    renamed = read_renamed(machine, before["old_names"])
+    number = read_issue_numbers(before["renamed"]["filed"][0])[0]
+    assert read_issue_numbers(renamed["filed"][1]) == [number] * 2
+    assert [row["state"] for row in renamed["muted"][1]["errors"]] == ["muted"] * 2
+    number = read_issue_numbers(before["callers"]["cart"])[0]
+    assert read_issue_numbers(read_callers(machine)["search"]) == [number] * 3
+    number = before["duplicate_closing"]["duplicate_of"]
+    assert read_issue_numbers(read_duplicates(machine)["duplicate"]) == [number] * 2
+
+
+def check_duplicate_reopens(machine, shop, before):
+    """Only the stored decision says that the closing has merged the errors, and that the duplicate was muted."""
+    closing = before["duplicate_closing"]
+    since_upgrade = machine.ask("actions")[len(before["audit"]) :]
+    assert [each for each in since_upgrade if each["action"] in ("merge", "split")] == []
+    assert read_duplicates(machine)["duplicate"]["mute"] is None
+    shop.act("reopen", closing["number"])
+    machine.report(DUPLICATES["original"])
+    machine.wait(
+        lambda: (
+            machine.ask("bundle", dry_run=False) and not read_duplicates(machine)["original"]["joined"]
+        ),
+        "the separation of the duplicate",
+    )
+    duplicate, original = read_duplicates(machine).values()
+    assert (read_issue_numbers(duplicate), bool(duplicate["mute"])) == ([closing["number"]], True)
+    assert (read_issue_numbers(original), original["mute"]) == ([closing["duplicate_of"]], None)
+
+
 @pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.long
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
@@ -245,6 +326,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
             check_errors(first, {"rolled back": before["rolled_back"]})  # Its records have source lines.
             assert read_web_secrets(first) == before["web"]
             assert first.cli("config", "get", "notify.digest").strip() == "weekly"
+        if release in SINCE_0_29:
+            check_joins(first, before)
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(
@@ -259,6 +342,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
             second.wait(lambda: list_groups(second) == list_groups(first), "the links")
             check_open_pattern(first, before)
             check_links_apply(first, before)
+        if release in SINCE_0_29:
+            check_joins_apply(first, before)
 
         again = ERRORS.keys() - {"rare", "earlier", "forgotten"}
         first.report(*(ERRORS[role] | {"count": 3} for role in sorted(again)))
@@ -274,6 +359,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         assert states == [*(each["state"] for each in before["issues"]), "open"]
         if release in SINCE_0_25:
             check_rollback_note(first, Shop(hub, hub.repository), before)
+        if release in SINCE_0_29:
+            check_duplicate_reopens(first, Shop(hub, hub.repository), before)
 
         if (tmp_path / "worker").exists():
             worker = Machine(tmp_path / "worker", hub, reserve(stack), skew=first.skew)
@@ -299,3 +386,20 @@ def test_a_further_refactoring_extends_a_stored_link_and_restores_no_ended_link(
     assert [(each["continues"], each["name"]) for each in chain["links"]] == list(pairwise(names))
     assert [row["issue"]["number"] for row in chain["errors"]] == [number] * 3
     assert [each["joined"] for each in (*moved["split"], *moved["ended"])] == [[]] * 4
+
+
+@pytest.mark.parametrize("release", SINCE_0_29)
+@pytest.mark.slow
+def test_a_further_caller_joins_the_stored_bug_and_the_split_caller_stays_apart(release, tmp_path):
+    """This test is slow because a node that has just started joins no caller until it has heard its fleet."""
+    before = unpack(release, tmp_path)
+    number = read_issue_numbers(before["callers"]["cart"])[0]
+    with ExitStack() as stack:
+        _, first, _ = start_fleet(stack, release, before, tmp_path)
+        first.report(fail_on_page("refund"), fail_on_page("offers", count=3))
+        first.wait(lambda: read_callers(first, ["offers"])["offers"]["joined"], "the join of the caller")
+        first.ask("bundle", dry_run=False)
+        offers, refund = read_callers(first, ["offers", "refund"]).values()
+        renamed = read_renamed(first, before["old_names"])
+    assert read_issue_numbers(offers) == [number] * 4
+    assert [each["joined"] for each in (refund, *renamed["split"])] == [[]] * 3

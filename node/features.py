@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from typing import Protocol
 
-from aggregator.github import Steps
+from aggregator.github.calls import Steps
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.comments import Command
 from aggregator.state import SharedState

@@ -1,11 +1,11 @@
-"""What GitHub Actions can be asked (see `aggregator/github.py`). All calls only read, and raise NotSent or Rejected."""
+"""What GitHub Actions can be asked (see `aggregator/github`). All calls only read, and raise NotSent or Rejected."""
 
 from collections.abc import Callable
 from typing import NamedTuple
 
 from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.runs import Job, Run
-from aggregator.github import Call
+from aggregator.github.calls import Call
 
 NewAnalyzer = Callable[[str], Analyzer]  # gets `since`
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.github import OWN_BRANCHES
+from aggregator.github.calls import OWN_BRANCHES
 from aggregator.state.ci import Position
 
 RED = frozenset({"failure", "timed_out", "startup_failure"})  # conclusions

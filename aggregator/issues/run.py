@@ -12,7 +12,8 @@ from msgspec.structs import replace
 
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.github import Elapsed, Failure, ListIssues, NotSent, Rejected, Steps, ask
+from aggregator.github.calls import Elapsed, ListIssues, Steps, ask
+from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
 from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds.choice import kind_of

@@ -12,7 +12,8 @@ from aggregator import limits
 from aggregator.reason import Reason
 
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
-    from aggregator.github import Issue, Kind
+    from aggregator.github.calls import Issue
+    from aggregator.github.claims import Kind
     from aggregator.issues.bundles import Bundle
     from aggregator.records.record import ErrorRecord
 

@@ -27,7 +27,8 @@ from aggregator.ci.calls import (
 from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.runners import name_own_runner
 from aggregator.ci.runs import RED, Job, Run, Step
-from aggregator.github import Call, NotSent, Rejected, lacks_permission
+from aggregator.github.calls import Call
+from aggregator.github.failures import NotSent, Rejected, lacks_permission
 from aggregator.output.decoding import decode_text
 from aggregator.reason import Reason
 from aggregator.text import rfc3339

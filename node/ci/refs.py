@@ -3,7 +3,7 @@
 from urllib.parse import quote
 
 from aggregator.ci.calls import ReadRef
-from aggregator.github import Rejected
+from aggregator.github.failures import Rejected
 from node.github.client import get
 from node.github.repository import Session
 

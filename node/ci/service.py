@@ -20,7 +20,7 @@ from aggregator.ci.states.health import describe_fall
 from aggregator.ci.states.shared import SEVERITY
 from aggregator.ci.watching.watch import Watch, slowdown
 from aggregator.counts.facets import Facet
-from aggregator.github import Failure, find_policy_remedy, lacks_permission
+from aggregator.github.failures import Failure, find_policy_remedy, lacks_permission
 from aggregator.notify.events import WORKFLOW, Event, with_facets
 from aggregator.records.sample import redact_in_steps
 from aggregator.state import kinds

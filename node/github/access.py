@@ -21,7 +21,8 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.github import Call, Failure, NotSent, Rejected, lacks_permission
+from aggregator.github.calls import Call
+from aggregator.github.failures import Failure, NotSent, Rejected, lacks_permission
 from aggregator.issues.creating.election import Troubles
 from aggregator.issues.creating.refusals import Refusals
 from aggregator.issues.task import Outcome

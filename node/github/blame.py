@@ -8,7 +8,8 @@ import anyio
 import msgspec
 from github import Github
 
-from aggregator.github import Call, NotSent
+from aggregator.github.calls import Call
+from aggregator.github.failures import NotSent
 from aggregator.issues.code.calls import CompareCommits, GitObject, ReadBlame, ReadObjects
 from aggregator.reason import Reason
 from aggregator.state.provenance import LastChange

@@ -19,19 +19,9 @@ from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
 from msgspec.structs import replace
 
-from aggregator.github import (
-    CANNOT_WRITE,
-    AdvanceClaim,
-    Claim,
-    CreateClaim,
-    Failure,
-    NotSent,
-    ReadClaim,
-    Rejected,
-    Unsure,
-    read_claim,
-    ref,
-)
+from aggregator.github.calls import AdvanceClaim, CreateClaim, ReadClaim
+from aggregator.github.claims import Claim, read_claim, ref
+from aggregator.github.failures import CANNOT_WRITE, Failure, NotSent, Rejected, Unsure
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.github.client import send

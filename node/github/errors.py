@@ -22,7 +22,14 @@ import requests
 import urllib3.exceptions
 from github import GithubException
 
-from aggregator.github import Failure, LabelRejected, NotSent, Rejected, Unsure, find_policy_remedy
+from aggregator.github.failures import (
+    Failure,
+    LabelRejected,
+    NotSent,
+    Rejected,
+    Unsure,
+    find_policy_remedy,
+)
 from aggregator.reason import Reason
 from aggregator.redact import redact_text
 

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from aggregator.ci.calls import ListRuns
-from aggregator.github import (
+from aggregator.github.calls import (
     AddAssignees,
     AddComment,
     AddLabels,

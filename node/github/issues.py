@@ -17,7 +17,7 @@ from github.Repository import Repository
 from msgspec.structs import replace
 from requests.utils import parse_header_links
 
-from aggregator.github import (
+from aggregator.github.calls import (
     AddAssignees,
     AddComment,
     AddLabels,
@@ -27,15 +27,14 @@ from aggregator.github import (
     EditIssue,
     HighestNumber,
     Issue,
-    LabelRejected,
     ListComments,
     Listed,
     ListIssues,
     ListNewer,
     ReadIssue,
-    Rejected,
     RemoveLabel,
 )
+from aggregator.github.failures import LabelRejected, Rejected
 from aggregator.issues.life.changes import ChangedIssues, ListChangedIssues
 from aggregator.issues.life.review import CHANGED
 from aggregator.issues.task import OWN_LABEL

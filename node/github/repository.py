@@ -18,7 +18,8 @@ import trio
 from github import Github
 from github.Repository import Repository
 
-from aggregator.github import ReadRights, Rejected, Rights
+from aggregator.github.calls import ReadRights, Rights
+from aggregator.github.failures import Rejected
 from aggregator.issues.text.source import Tree
 from aggregator.reason import Reason
 from node.clock import Clock

@@ -6,7 +6,7 @@ from urllib.parse import quote
 import msgspec
 from github import Github, GithubException
 
-from aggregator.github import Head, ReadHead
+from aggregator.github.calls import Head, ReadHead
 from aggregator.issues.text.source import ReadTree, Tree, list_refs
 from node.github.client import get
 from node.github.repository import Session

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from functools import partial
 
-from aggregator.github import Steps
+from aggregator.github.calls import Steps
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.comments import Command
 from aggregator.pulls.comments.requests import LabelPosition, may_write, obey_labels, pull_commands

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import trio
 
-from aggregator.github import EditIssue, Rejected
+from aggregator.github.calls import EditIssue
+from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadPull
 from aggregator.pulls.fix import Change
 from aggregator.reason import Reason

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from aggregator.github import Call, NotSent, OldFile
+from aggregator.github.calls import Call, OldFile
+from aggregator.github.failures import NotSent
 from aggregator.issues.code.calls import ReadBlame
 from aggregator.pulls.calls import ListPatches, Patch
 from aggregator.pulls.files.attributes import Attributes, is_attributes

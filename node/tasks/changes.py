@@ -8,7 +8,7 @@ from collections import defaultdict
 import structlog
 import trio
 
-from aggregator.github import Failure
+from aggregator.github.failures import Failure
 from aggregator.issues.knowledge import Knowledge, covering_outage, find_issue
 from aggregator.issues.life.changes import LastLook
 from aggregator.issues.life.filed import is_closed

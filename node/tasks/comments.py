@@ -5,7 +5,7 @@ from collections import defaultdict
 import structlog
 import trio
 
-from aggregator.github import Failure
+from aggregator.github.failures import Failure
 from aggregator.issues.triage.comments import COMMANDS, Position, obey_comments
 from aggregator.state import SharedState
 from node import features

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Protocol
 import structlog
 import trio
 
-from aggregator.github import Failure
+from aggregator.github.failures import Failure
 from aggregator.issues.knowledge import Knowledge, filed_number
 from aggregator.issues.life.closings import Case
 from aggregator.issues.life.filed import Filed

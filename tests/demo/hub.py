@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import httpx
 
-from aggregator.github import Claim, read_claim, ref
+from aggregator.github.claims import Claim, read_claim, ref
 from tests.demo.process import Broken, Processes, wait_until
 
 SECONDS = 30.0  # for one call to the control interface

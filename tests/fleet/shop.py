@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
-from aggregator.github import ref
+from aggregator.github.claims import ref
 from tests.integration.standin import Hub
 
 PATIENCE = 120.0  # seconds for an eventual result, with many takeover ages and restarts

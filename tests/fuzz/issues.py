@@ -1,7 +1,7 @@
 """Fuzzes text from GitHub: issue bodies, which people can edit, and the commit messages of claims."""
 
-from aggregator import github as marker
-from aggregator.github import Claim, read_claim
+from aggregator.github import markers
+from aggregator.github.claims import Claim, read_claim
 from aggregator.issues.text.render import IssueStatus, read_status, replace_status, status_line
 from tests.unit.issues.text.test_render import BUNDLE
 
@@ -28,8 +28,8 @@ def body(data: bytes) -> None:
     assert new == text or read_status(new) == (found or STATUS)
     if found:
         assert replace_status(new, line) == new
-    marker.read_issue_marker(KEY, text)
-    marker.has_marker(text)
+    markers.read_issue_marker(KEY, text)
+    markers.has_marker(text)
 
 
 def claim(data: bytes) -> None:
@@ -43,7 +43,7 @@ BODIES = (
     b"words\n\n"
     + status_line(BUNDLE, STATUS).encode()
     + b"\nmore\n"
-    + marker.issue_marker(KEY, "a/b", "s1-0", 1).encode(),
-    marker.event_marker(KEY, "reopened:3").encode(),
+    + markers.issue_marker(KEY, "a/b", "s1-0", 1).encode(),
+    markers.event_marker(KEY, "reopened:3").encode(),
 )
 CLAIMS = (CLAIM.message().encode(), CLAIM.filed(3, 2.0).message().encode())

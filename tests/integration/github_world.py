@@ -7,7 +7,7 @@ from typing import Any
 
 import httpx
 
-from aggregator.github import Claim
+from aggregator.github.claims import Claim
 from node.clock import SystemClock
 from node.config.values import Secret
 from node.github.access import GitHub

@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import trio
 
-from aggregator.github import Call
+from aggregator.github.calls import Call
 from node.clock import Clock
 from node.config import load
 from node.config.live import LiveSettings

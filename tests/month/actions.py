@@ -10,7 +10,7 @@ from msgspec.structs import asdict, replace
 
 from aggregator.ci import calls
 from aggregator.ci.runs import Job, Run
-from aggregator.github import AddLabels
+from aggregator.github.calls import AddLabels
 from aggregator.text import rfc3339
 from node.ci.actions import WireJob, job_of
 from tests.simulation import checks

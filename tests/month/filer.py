@@ -6,7 +6,7 @@ from aggregator import limits
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Scope
 from aggregator.ci.watching.watch import Watch
-from aggregator.github import ReadSample
+from aggregator.github.calls import ReadSample
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
 from aggregator.state import is_valid_decision, is_well_formed, kinds

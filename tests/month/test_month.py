@@ -4,7 +4,7 @@ from math import inf
 
 import pytest
 
-from aggregator.github import Comment
+from aggregator.github.calls import Comment
 from tests.month import verdicts
 from tests.month.actions import VirtualActions
 from tests.month.plan import draw_plan

@@ -9,7 +9,7 @@ from math import inf
 from typing import NamedTuple
 
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 from tests.month.actions import VirtualActions
 from tests.month.plan import BEGIN, DAY, HOUR, MINUTE, Break, Plan
 

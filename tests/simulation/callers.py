@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from aggregator.github import Issue, read_issue_marker
+from aggregator.github.calls import Issue
+from aggregator.github.markers import read_issue_marker
 from aggregator.state import canonical, kinds
 from tests.simulation import checks
 from tests.simulation.client import SimClient

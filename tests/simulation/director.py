@@ -12,7 +12,7 @@ import msgspec
 from aggregator.cluster.messages import PageMessage, StateMessage, encode
 from aggregator.counts.page import Origin
 from aggregator.counts.writer import PageWriter
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 from aggregator.state import Fact, FactKey, IssueState
 from tests.noisy import declined, signature_of
 from tests.simulation import duplicates

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from aggregator.github import read_issue_marker
+from aggregator.github.markers import read_issue_marker
 from aggregator.issues.knowledge import filed_number
 from aggregator.state import canonical
 from tests.simulation.checks import KEY

@@ -13,20 +13,17 @@ from typing import Any, cast
 
 import msgspec
 
-from aggregator.github import (
+from aggregator.github.calls import (
     AddAssignees,
     AddComment,
     AddLabels,
     AdvanceClaim,
     Call,
-    Claim,
     Comment,
     CreateClaim,
     CreateIssue,
     DuplicateOf,
     EditIssue,
-    Failure,
-    GraphQLLimited,
     HighestNumber,
     Issue,
     IssueEvent,
@@ -34,17 +31,16 @@ from aggregator.github import (
     Listed,
     ListIssues,
     ListNewer,
-    NotSent,
     ReadClaim,
     ReadIssue,
     ReadReopening,
     ReadRights,
     ReadTimeline,
-    Rejected,
     RemoveLabel,
     Rights,
-    Unsure,
 )
+from aggregator.github.claims import Claim
+from aggregator.github.failures import Failure, GraphQLLimited, NotSent, Rejected, Unsure
 from aggregator.issues.code.calls import ReadObjects
 from aggregator.issues.same_bug.open_issues import ListOpenIssues
 from aggregator.issues.text.source import ReadTree, Tree

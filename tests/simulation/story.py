@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import read_issue_marker
+from aggregator.github.markers import read_issue_marker
 from node.config.values import Duration
 from tests.simulation import callers, checks, duplicates
 from tests.simulation.director import Director, Stage

@@ -15,7 +15,9 @@ from aggregator.cluster.messages import PageMessage, encode
 from aggregator.cluster.presence import FirstSync
 from aggregator.counts.page import Page, read_body
 from aggregator.counts.tally import Seen
-from aggregator.github import Claim, Steps, Unsure, ask
+from aggregator.github.calls import Steps, ask
+from aggregator.github.claims import Claim
+from aggregator.github.failures import Unsure
 from aggregator.issues import run
 from aggregator.issues.creating import create
 from aggregator.issues.due.schedule import Schedule

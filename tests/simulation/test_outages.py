@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import read_issue_marker
+from aggregator.github.markers import read_issue_marker
 from aggregator.state.outages import members_of
 from tests.simulation import checks
 from tests.simulation.plan import CALLERS, Plan, Step, outages

@@ -4,7 +4,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from aggregator.counts.page import PageKey, keep_seconds
-from aggregator.github import read_issue_marker
+from aggregator.github.markers import read_issue_marker
 from tests.simulation import checks
 from tests.simulation.client import FUNCTION
 from tests.simulation.membership import light_file

@@ -15,19 +15,17 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Origin, horizon_at
 from aggregator.counts.writer import PageWriter
-from aggregator.github import (
+from aggregator.github.calls import (
     Call,
     Compute,
     Elapsed,
-    Failure,
-    NotSent,
     ReadSample,
     SaveDecision,
     SaveFact,
     SaveOrder,
     Steps,
-    Unsure,
 )
+from aggregator.github.failures import Failure, NotSent, Unsure
 from aggregator.issues.due.schedule import Schedule, next_run, unsettled
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed

@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.counts.tally import Total
-from aggregator.github import (
+from aggregator.github.calls import (
     AddLabels,
     AdvanceClaim,
     Call,
@@ -17,11 +17,11 @@ from aggregator.github import (
     Head,
     ReadClaim,
     ReadIssue,
-    Rejected,
     RemoveLabel,
     Steps,
     ask,
 )
+from aggregator.github.failures import Rejected
 from aggregator.issues.task import FilingTask, RetryState
 from aggregator.issues.text.content import Bundle
 from aggregator.pulls.calls import (

@@ -10,7 +10,8 @@ from msgspec.msgpack import encode
 from aggregator.cluster.invitation import SUCCESSION, Succession, find_fleet_keys, read_token
 from aggregator.cluster.membership import vouch
 from aggregator.counts.page import BadPage, read_body
-from aggregator.github import event_marker, has_event, hidden_lines, read_claim, read_issue_marker
+from aggregator.github.claims import read_claim
+from aggregator.github.markers import event_marker, has_event, hidden_lines, read_issue_marker
 from aggregator.issues.listing import event_of
 from aggregator.issues.text.render import read_status, replace_status
 from aggregator.upgrade.formats import split_by_service

@@ -9,7 +9,7 @@ from itertools import pairwise
 
 import pytest
 
-from aggregator.github import ref
+from aggregator.github.claims import ref
 from tests.fleet.founding import reserve
 from tests.fleet.shop import Shop, eventually
 from tests.fleet.workflows import Workflows

@@ -19,7 +19,7 @@ from aggregator.ci.issues import text as ci_text
 from aggregator.ci.logs.record import is_superseded
 from aggregator.ci.states.shared import total_of
 from aggregator.counts.tally import ServiceFilter, Total
-from aggregator.github import Compute, Issue, Steps, ask
+from aggregator.github.calls import Compute, Issue, Steps, ask
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.phased import PhasedIssue

@@ -17,17 +17,8 @@ from aggregator.ci.states.tracker import Examined, Tracker, read_later_green
 from aggregator.ci.watching.tags import Tags
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.github import (
-    Issue,
-    ListIssues,
-    NotSent,
-    ReadClaim,
-    ReadIssue,
-    Steps,
-    Unsure,
-    ask,
-    try_ask,
-)
+from aggregator.github.calls import Issue, ListIssues, ReadClaim, ReadIssue, Steps, ask, try_ask
+from aggregator.github.failures import NotSent, Unsure
 from aggregator.issues.creating.create import find_or_create
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed

@@ -17,7 +17,7 @@ from aggregator.ci.logs.advice import split_advice
 from aggregator.ci.logs.record import TESTS, bare_test, failed_job_of, key_line_of
 from aggregator.ci.runs import JOB_CHARS, TAGS, short_hash
 from aggregator.ci.states.flaky import IN_A_ROW, NAMED_RUNNERS
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render

@@ -15,7 +15,8 @@ from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.packages import Installed, list_changed_packages
 from aggregator.ci.logs.record import JobFailure
 from aggregator.ci.runs import Job, Run
-from aggregator.github import Compute, Failure, Steps, ask
+from aggregator.github.calls import Compute, Steps, ask
+from aggregator.github.failures import Failure
 from aggregator.state.ci import SinceGreen
 
 _NAMED_PACKAGES = 10

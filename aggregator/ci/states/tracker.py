@@ -14,7 +14,7 @@ from aggregator.ci.states import flaky, health
 from aggregator.ci.states.owners import Owners
 from aggregator.ci.states.passes import is_over, spot_of
 from aggregator.ci.states.verdict import judge
-from aggregator.github import Compute, Steps, ask
+from aggregator.github.calls import Compute, Steps, ask
 from aggregator.records.record import ErrorRecord
 from aggregator.state.ci import CiError, SinceGreen, Summary
 

@@ -23,7 +23,7 @@ from aggregator.ci.logs.failures import (
 )
 from aggregator.ci.logs.record import JobFailure
 from aggregator.ci.runs import RED, Job, Run, without_matrix
-from aggregator.github import Compute, Steps, ask
+from aggregator.github.calls import Compute, Steps, ask
 
 _GATE_NAME = re.compile(
     r"(?i)(?<![a-z])(?:gate|green|required|results?|status|success|conclusion|passed|ok|done)(?![a-z])"

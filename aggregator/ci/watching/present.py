@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from aggregator.ci.runs import MANUAL_EVENTS, Run
 from aggregator.ci.states.flaky import WEEK
 from aggregator.ci.states.tracker import Examined, Tracker
-from aggregator.github import Steps
+from aggregator.github.calls import Steps
 
 CANCELLED = 3  # newest cancelled runs of a workflow and event that are looked into
 

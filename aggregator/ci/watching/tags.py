@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from aggregator.ci.calls import ReadRef
 from aggregator.ci.runs import JOB_CHARS, Run, Scope, mask_numbers
-from aggregator.github import Steps, ask
+from aggregator.github.calls import Steps, ask
 from aggregator.state.ci import CiError
 
 REMEMBERED = 2_000  # answers; the oldest one is dropped

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from aggregator.ci.calls import ListJobs
 from aggregator.ci.runs import Run
 from aggregator.ci.states.flaky import WEEK
-from aggregator.github import Steps, ask
+from aggregator.github.calls import Steps, ask
 
 PATIENCE = 30 * 60  # seconds for which running jobs are awaited, since a whole matrix is grouped best
 # So many of the newest runs are looked at again, although they have not changed.

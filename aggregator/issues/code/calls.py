@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from aggregator.github import Call
+from aggregator.github.calls import Call
 from aggregator.state.provenance import LastChange
 
 

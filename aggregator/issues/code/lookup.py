@@ -15,7 +15,8 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from aggregator.github import Call, Compute, Failure, Steps, ask
+from aggregator.github.calls import Call, Compute, Steps, ask
+from aggregator.github.failures import Failure
 from aggregator.issues.code.calls import CompareCommits, GitObject, ReadBlame, ReadObjects
 from aggregator.issues.code.files import (
     Candidate,

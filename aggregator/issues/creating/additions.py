@@ -8,16 +8,8 @@ in between, the next filer sees that the issue is unfinished.
 from collections.abc import Callable
 from functools import partial
 
-from aggregator.github import (
-    AddAssignees,
-    AddLabels,
-    Failure,
-    Issue,
-    Rejected,
-    Steps,
-    ask,
-    save_decision,
-)
+from aggregator.github.calls import AddAssignees, AddLabels, Issue, Steps, ask, save_decision
+from aggregator.github.failures import Failure, Rejected
 from aggregator.issues.creating.consent import may_assign
 from aggregator.issues.life.closings import is_app
 from aggregator.issues.listing import Work, comment_once

@@ -24,26 +24,21 @@ from typing import TypeGuard
 
 from msgspec.structs import replace
 
-from aggregator.github import (
+from aggregator.github.calls import (
     AdvanceClaim,
-    Claim,
     CreateClaim,
     CreateIssue,
     Elapsed,
-    Failure,
-    LabelRejected,
     ListNewer,
-    NotSent,
     ReadClaim,
     ReadIssue,
-    Rejected,
     SaveFact,
     Steps,
-    Unsure,
     ask,
-    is_hidden_pull,
     save_decision,
 )
+from aggregator.github.claims import Claim
+from aggregator.github.failures import Failure, LabelRejected, NotSent, Rejected, Unsure, is_hidden_pull
 from aggregator.issues.creating.additions import begin_additions, find_lacking, list_owners
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
-from aggregator.github import STOP
+from aggregator.github.failures import STOP
 from aggregator.issues.due.allowance import CRITICAL
 from aggregator.issues.due.rare_jobs import find_candidate_groups
 from aggregator.issues.due.verdict import Verdict, judge

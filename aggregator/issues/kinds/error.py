@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter, Total
-from aggregator.github import Issue, ReadSample, Steps, ask
+from aggregator.github.calls import Issue, ReadSample, Steps, ask
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.due.periods import total_after
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled

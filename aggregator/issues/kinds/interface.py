@@ -3,7 +3,7 @@
 from typing import NamedTuple, Protocol
 
 from aggregator.counts.tally import ServiceFilter, Total
-from aggregator.github import Issue, Steps
+from aggregator.github.calls import Issue, Steps
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.knowledge import Knowledge, Policy

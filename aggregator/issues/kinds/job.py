@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter, Total
-from aggregator.github import Issue, Steps
+from aggregator.github.calls import Issue, Steps
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.due.thresholds import Threshold
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter, Total
-from aggregator.github import Steps
+from aggregator.github.calls import Steps
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import Subject

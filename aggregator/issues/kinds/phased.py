@@ -6,7 +6,7 @@ closed or reopened stays so until there is news.
 
 from abc import abstractmethod
 
-from aggregator.github import Issue, Steps
+from aggregator.github.calls import Issue, Steps
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
 from aggregator.issues.kinds.view import WorkView

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 from aggregator.issues.life.endings import Progress
 from aggregator.issues.life.releases import Span
 from aggregator.issues.life.running import FirstStarts

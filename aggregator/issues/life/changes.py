@@ -7,7 +7,7 @@ from collections.abc import MutableMapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from aggregator.github import Call, Issue, Steps, ask
+from aggregator.github.calls import Call, Issue, Steps, ask
 from aggregator.issues.life.duplicates import renew_marks
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.review import review

@@ -16,7 +16,7 @@ An app that closes an issue as completed usually acts for a person: it has merge
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from aggregator.github import (
+from aggregator.github.calls import (
     DuplicateOf,
     Issue,
     ReadReopening,

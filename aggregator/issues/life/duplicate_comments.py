@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from aggregator.github import (
+from aggregator.github.calls import (
     Comment,
     Issue,
     IssueEvent,
@@ -17,9 +17,9 @@ from aggregator.github import (
     ReadTimeline,
     Steps,
     ask,
-    read_own_event,
     try_ask,
 )
+from aggregator.github.markers import read_own_event
 from aggregator.issues.task import FilingSettings
 
 LATEST = 3_600  # A comment still counts this many seconds after the closing.

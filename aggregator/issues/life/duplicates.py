@@ -15,9 +15,8 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from aggregator.github import (
+from aggregator.github.calls import (
     DuplicateOf,
-    Failure,
     Issue,
     ReadIssue,
     ReadReopening,
@@ -28,6 +27,7 @@ from aggregator.github import (
     save_decision,
     try_ask,
 )
+from aggregator.github.failures import Failure
 from aggregator.issues.life.closings import (
     Case,
     address_of,

@@ -10,7 +10,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.counts.tally import Total
-from aggregator.github import Issue, has_marker
+from aggregator.github.calls import Issue
+from aggregator.github.markers import has_marker
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,

@@ -1,6 +1,6 @@
 """Shares the first time that an issue records, if the fleet's counts do not reach back that far."""
 
-from aggregator.github import Issue, Steps, save_decision
+from aggregator.github.calls import Issue, Steps, save_decision
 from aggregator.issues.first_seen import MARGIN, find_first_seen
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.text.render import read_status

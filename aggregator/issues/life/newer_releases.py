@@ -11,7 +11,7 @@ from functools import cache, partial
 
 from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
-from aggregator.github import Issue, Steps
+from aggregator.github.calls import Issue, Steps
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.life.deployments import Deployment, Deployments

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable, Mapping
 
-from aggregator.github import EditIssue, Failure, Issue, ReadIssue, Steps, ask, try_ask
+from aggregator.github.calls import EditIssue, Issue, ReadIssue, Steps, ask, try_ask
+from aggregator.github.failures import Failure
 from aggregator.issues.life.filed import FiledIssue
 from aggregator.issues.life.review import draw
 

@@ -21,11 +21,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import (
+from aggregator.github.calls import (
     AddLabels,
     EditIssue,
     Elapsed,
-    Failure,
     Issue,
     IssueEvent,
     ListComments,
@@ -33,9 +32,10 @@ from aggregator.github import (
     ReadTimeline,
     Steps,
     ask,
-    is_own_comment,
     try_ask,
 )
+from aggregator.github.failures import Failure
+from aggregator.github.markers import is_own_comment
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import signatures_of

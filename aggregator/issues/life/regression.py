@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.release_names import counted_release, read_release
 from aggregator.counts.tally import Total
-from aggregator.github import ReadSample, Steps, ask
+from aggregator.github.calls import ReadSample, Steps, ask
 from aggregator.issues.code.lookup import find_provenance
 from aggregator.issues.faults.fault_text import describe_new_evidence, is_about_fault
 from aggregator.issues.kinds.interface import IssuePlan

@@ -8,7 +8,8 @@ label, or about the original of a duplicate. So a run reads a few of those, in t
 from collections.abc import Collection, Iterable, Mapping, MutableMapping
 from hashlib import blake2b
 
-from aggregator.github import EditIssue, Failure, Issue, ReadIssue, Steps, ask, save_decision, try_ask
+from aggregator.github.calls import EditIssue, Issue, ReadIssue, Steps, ask, save_decision, try_ask
+from aggregator.github.failures import Failure
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
 from aggregator.issues.life.duplicates import mark_issue

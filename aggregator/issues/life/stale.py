@@ -2,7 +2,7 @@
 
 import re
 
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 
 STALE_LABEL = "stale"  # The fleet adds it when it closes a quiet issue.
 

@@ -15,10 +15,9 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from aggregator.github import (
+from aggregator.github.calls import (
     Compute,
     EditIssue,
-    Failure,
     Issue,
     ReadIssue,
     Steps,
@@ -26,6 +25,7 @@ from aggregator.github import (
     save_decision,
     try_ask,
 )
+from aggregator.github.failures import Failure
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.compose import read_sample_of
 from aggregator.issues.kinds.choice import kind_of

@@ -7,7 +7,8 @@ the claim's deadline.
 
 from functools import partial
 
-from aggregator.github import Compute, Elapsed, Failure, Issue, Steps, ask
+from aggregator.github.calls import Compute, Elapsed, Issue, Steps, ask
+from aggregator.github.failures import Failure
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.listing import read_own_issue
 from aggregator.issues.same_bug.matching import (

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from itertools import pairwise
 from typing import NamedTuple
 
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 from aggregator.issues.bundles import Bundle
 from aggregator.output.line_ends import ESCAPES
 from aggregator.records.record import ErrorRecord, bare_name

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from aggregator.github import Call, Issue
+from aggregator.github.calls import Call, Issue
 
 PAGES = 5  # Each page has 100 issues or pull requests.
 BODY_CHARS = 20_000

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from aggregator.github import issue_marker
+from aggregator.github.markers import issue_marker
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
 

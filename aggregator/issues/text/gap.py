@@ -2,7 +2,7 @@
 
 import re
 
-from aggregator.github import hidden_lines
+from aggregator.github.markers import hidden_lines
 from aggregator.upgrade.formats import FORMER_NO_TRACE
 
 NO_TRACE = "No machine that saw this error could send a stack trace."

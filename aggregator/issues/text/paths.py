@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from functools import partial
 
 from aggregator.counts.tally import Total
-from aggregator.github import Compute, Elapsed, ReadSample, Steps, ask
+from aggregator.github.calls import Compute, Elapsed, ReadSample, Steps, ask
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import find_chain, locate
 from aggregator.signature.title import name_place

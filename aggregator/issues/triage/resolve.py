@@ -11,7 +11,8 @@ from collections import Counter
 from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
-from aggregator.github import Issue, ReadIssue, Rejected, Steps, ask, save_decision
+from aggregator.github.calls import Issue, ReadIssue, Steps, ask, save_decision
+from aggregator.github.failures import Rejected
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of

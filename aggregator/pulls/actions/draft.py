@@ -4,7 +4,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from aggregator.github import AddLabels, Issue, NotSent, ReadClaim, RemoveLabel, Steps, ask
+from aggregator.github.calls import AddLabels, Issue, ReadClaim, RemoveLabel, Steps, ask
+from aggregator.github.failures import NotSent
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, RetryState
 from aggregator.pulls.actions.plan import Plan

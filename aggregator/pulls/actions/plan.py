@@ -13,7 +13,8 @@ from msgspec.structs import replace
 from aggregator.ci.issues.text import read_state
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.runs import Run
-from aggregator.github import Claim, Head, ReadClaim, ReadHead, Steps, ask
+from aggregator.github.calls import Head, ReadClaim, ReadHead, Steps, ask
+from aggregator.github.claims import Claim
 from aggregator.issues.creating.create import claim_for, win
 from aggregator.issues.listing import read_open, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState

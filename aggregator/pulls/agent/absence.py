@@ -4,7 +4,7 @@ If a model's server is off from Monday noon on, the error is tried every hour un
 The times are in the shared state, so a restart or another filer keeps this schedule.
 """
 
-from aggregator.github import Steps, save_decision
+from aggregator.github.calls import Steps, save_decision
 from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import Absence
 from aggregator.times import DAY, HOUR

@@ -14,7 +14,8 @@ from typing import NamedTuple, TypeVar
 from msgspec.structs import replace
 
 from aggregator.ci.states.shared import find_error
-from aggregator.github import Call, Compute, Failure, Steps, ask
+from aggregator.github.calls import Call, Compute, Steps, ask
+from aggregator.github.failures import Failure
 from aggregator.issues.code.calls import ReadBlame
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.pulls.agent.packages import describe_since_green

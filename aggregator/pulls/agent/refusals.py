@@ -9,7 +9,9 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from aggregator.github import Comment, Failure, ListComments, ReadRights, Steps, ask, is_own_comment
+from aggregator.github.calls import Comment, ListComments, ReadRights, Steps, ask
+from aggregator.github.failures import Failure
+from aggregator.github.markers import is_own_comment
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.fix import Fix
 from aggregator.redact import redact_public

@@ -6,7 +6,7 @@ from statistics import median
 
 from msgspec.structs import replace
 
-from aggregator.github import SaveDecision
+from aggregator.github.calls import SaveDecision
 from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.life.releases import find_spans
 from aggregator.output.categories import Category

@@ -12,16 +12,8 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.commands import Command
-from aggregator.github import (
-    Head,
-    ListComments,
-    ReadIssue,
-    Steps,
-    ask,
-    has_event,
-    save_decision,
-    try_ask,
-)
+from aggregator.github.calls import Head, ListComments, ReadIssue, Steps, ask, save_decision, try_ask
+from aggregator.github.markers import has_event
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
 from aggregator.pulls.agent.explanation import adopt_explanation

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
-from aggregator.github import EditIssue, Issue, ReadIssue, SaveOrder, Steps, ask, try_ask
+from aggregator.github.calls import EditIssue, Issue, ReadIssue, SaveOrder, Steps, ask, try_ask
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.comments.requests import COPILOT_WORKS, issue_of, request_fix, why_unfixable

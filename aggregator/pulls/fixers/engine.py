@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, cast
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.record import failed_job_of, key_line_of
 from aggregator.commands import Command, show
-from aggregator.github import Issue
+from aggregator.github.calls import Issue
 from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.agent.guides import describe_guides
 from aggregator.pulls.checks.comparison import TEST_PATH

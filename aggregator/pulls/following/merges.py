@@ -6,7 +6,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.ci.states.shared import find_error
-from aggregator.github import Call, Issue, ReadHead, ReadIssue, Steps, ask, try_ask
+from aggregator.github.calls import Call, Issue, ReadHead, ReadIssue, Steps, ask, try_ask
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from aggregator.ci.states.shared import find_error
 from aggregator.counts.history import KEPT_DAYS
-from aggregator.github import Steps
+from aggregator.github.calls import Steps
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Sequence
 
-from aggregator.github import ReadRights, Steps, ask
+from aggregator.github.calls import ReadRights, Steps, ask
 from aggregator.pulls.calls import GOOD, UNDECIDED, CommitCheck, Review
 
 DECISIVE = frozenset({"APPROVED", "CHANGES_REQUESTED", "DISMISSED"})

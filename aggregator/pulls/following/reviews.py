@@ -1,6 +1,7 @@
 """Ask Copilot to review pull requests. Each review counts against a plan, so a pull request gets one."""
 
-from aggregator.github import NotSent, Rejected, Steps, ask, save_decision
+from aggregator.github.calls import Steps, ask, save_decision
+from aggregator.github.failures import NotSent, Rejected
 from aggregator.pulls.calls import Pulls, RequestReview
 from aggregator.pulls.proposing import restraint
 from aggregator.state import SharedState, kinds

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from aggregator.github import Steps, save_decision
+from aggregator.github.calls import Steps, save_decision
 from aggregator.pulls.calls import GOOD, CommitCheck, Pull
 from aggregator.pulls.following.readiness import judge_checks
 from aggregator.pulls.proposing.restraint import OPEN

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from aggregator.ci.calls import ReadRef
 from aggregator.ci.runs import JOB_CHARS, hash_branch
 from aggregator.ci.states.shared import find_error
-from aggregator.github import Head, ReadHead, Rejected, Steps, ask
+from aggregator.github.calls import Head, ReadHead, Steps, ask
+from aggregator.github.failures import Rejected
 from aggregator.pulls.proposing.restraint import OPEN, records
 from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job

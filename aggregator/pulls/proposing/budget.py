@@ -5,7 +5,7 @@ because only the sandbox knows the real amount, and it may die before it tells. 
 corrects the amount.
 """
 
-from aggregator.github import Steps, save_decision
+from aggregator.github.calls import Steps, save_decision
 from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import AgentRun
 from aggregator.times import DAY

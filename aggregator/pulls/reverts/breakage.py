@@ -11,7 +11,7 @@ from aggregator.ci.calls import ListJobs, ListRuns, NewAnalyzer, ReadRun
 from aggregator.ci.runs import COMMIT_CHARS, RED, Run, Scope
 from aggregator.ci.states.shared import read_errors
 from aggregator.ci.states.tracker import Examined, Tracker
-from aggregator.github import Steps, ask
+from aggregator.github.calls import Steps, ask
 from aggregator.pulls.calls import ListChecks
 from aggregator.pulls.following.merges import Merge, find_parent
 from aggregator.redact import hide_quoted_values, redact_public

@@ -4,7 +4,7 @@ import re
 
 from msgspec.structs import replace
 
-from aggregator.github import SaveDecision, Steps, ask, try_ask
+from aggregator.github.calls import SaveDecision, Steps, ask, try_ask
 from aggregator.issues.triage.comments import Order
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.causes.report import MERGED

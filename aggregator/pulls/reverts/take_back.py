@@ -6,7 +6,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import Compute, Rejected, Steps, ask
+from aggregator.github.calls import Compute, Steps, ask
+from aggregator.github.failures import Rejected
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import Pulls, ReadPull
 from aggregator.pulls.causes.report import MERGED

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from aggregator.github import Compute, Steps, ask
+from aggregator.github.calls import Compute, Steps, ask
 from aggregator.pulls.fix import Change, Checked, Checkout, NoFix, folders_above, is_for_development
 from aggregator.pulls.following.merges import ListTreeFiles, ReadBlob, TreeFile
 from aggregator.text import brief, code_span, join_with_and

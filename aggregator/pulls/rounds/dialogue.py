@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from aggregator.ci.calls import NewAnalyzer, ReadRef
-from aggregator.github import ReadHead, SaveDecision, Steps, ask
+from aggregator.github.calls import ReadHead, SaveDecision, Steps, ask
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import Pull, ReadConflict
 from aggregator.pulls.comments import approval

@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 from aggregator.ci.calls import ListJobs, NewAnalyzer, ReadRun
 from aggregator.ci.logs.failures import read_log
-from aggregator.github import Rejected, Steps, ask
+from aggregator.github.calls import Steps, ask
+from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import CommitCheck
 from aggregator.pulls.following.statuses import list_counted_checks
 

@@ -12,7 +12,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import Call, Compute, Rejected, Steps, ask
+from aggregator.github.calls import Call, Compute, Steps, ask
+from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import PushCommit
 from aggregator.pulls.checks.judge import describe_giving_up, describe_truncation
 from aggregator.pulls.files.attributes import Attributes

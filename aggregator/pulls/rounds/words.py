@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from aggregator.github import Call, ReadRights, Steps, ask, try_ask
+from aggregator.github.calls import Call, ReadRights, Steps, ask, try_ask
 from aggregator.pulls.calls import ListReviews, Review
 from aggregator.redact import redact_public
 from aggregator.state.conversation import RoundRequest

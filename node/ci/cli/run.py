@@ -16,17 +16,8 @@ from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.logs.failures import describe_run, read_attempt, read_log
 from aggregator.ci.runs import RED, Run
 from aggregator.ci.watching.tags import Tags
-from aggregator.github import (
-    Call,
-    Compute,
-    Elapsed,
-    Failure,
-    ReadSample,
-    SaveDecision,
-    SaveFact,
-    advise_on_refusal,
-    lacks_permission,
-)
+from aggregator.github.calls import Call, Compute, Elapsed, ReadSample, SaveDecision, SaveFact
+from aggregator.github.failures import Failure, advise_on_refusal, lacks_permission
 from aggregator.issues.task import FilingSettings, Outcome
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord

@@ -11,7 +11,7 @@ from typing import Literal
 import msgspec
 import trio
 
-from aggregator.github import Failure, advise_on_refusal, lacks_permission
+from aggregator.github.failures import Failure, advise_on_refusal, lacks_permission
 from aggregator.reason import Reason
 from node.ci.doctor_live import CI_STEPS
 from node.github.transcript import Exchange

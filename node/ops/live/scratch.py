@@ -10,7 +10,9 @@ from typing import NamedTuple, TypeVar
 
 import trio
 
-from aggregator.github import OWN_BRANCHES, Call, Claim, Failure, Head, Rejected, Unsure, ref
+from aggregator.github.calls import OWN_BRANCHES, Call, Head
+from aggregator.github.claims import Claim, ref
+from aggregator.github.failures import Failure, Rejected, Unsure
 from aggregator.reason import Reason
 from node.github.access import GitHub
 

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 
 from aggregator.ci.runs import Run
 from aggregator.ci.template import ALLOW_PULLS
-from aggregator.github import Call, Failure, Rejected
+from aggregator.github.calls import Call
+from aggregator.github.failures import Failure, Rejected
 from aggregator.issues.listing import read_open
 from aggregator.pulls.actions.draft import explain_attempt, open_draft, why_no_draft, with_diff
 from aggregator.pulls.actions.plan import Plan, Start, claim_attempt, index_own_pulls

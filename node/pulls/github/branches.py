@@ -8,7 +8,8 @@ from typing import Any
 import msgspec
 from github import Github
 
-from aggregator.github import Call, Rejected
+from aggregator.github.calls import Call
+from aggregator.github.failures import Rejected
 from aggregator.pulls.fix import Change
 from aggregator.pulls.rounds.revision import Branch, ReadBranch
 from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark

@@ -6,7 +6,8 @@ from typing import Any
 
 from github import Github
 
-from aggregator.github import Call, Rejected
+from aggregator.github.calls import Call
+from aggregator.github.failures import Rejected
 from aggregator.pulls.following.merges import (
     GitCommit,
     ListPullCommits,

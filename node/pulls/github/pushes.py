@@ -10,7 +10,7 @@ from urllib.parse import quote, urlsplit
 from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
 
-from aggregator.github import Rejected, Unsure
+from aggregator.github.failures import Rejected, Unsure
 from aggregator.pulls.calls import PushCommit
 from aggregator.reason import Reason
 from aggregator.text import rfc3339

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from aggregator.github import Call
+from aggregator.github.calls import Call
 from aggregator.pulls.calls import InlineComment, ListChecks, ListReviews, ReadConflict, Review
 from node.github.issues import WireAuthor
 from node.github.repository import Session

@@ -5,7 +5,7 @@ import base64
 import msgspec
 
 from aggregator.ci.workflows import is_workflow
-from aggregator.github import Rejected
+from aggregator.github.failures import Rejected
 from aggregator.output.decoding import decode_text
 from aggregator.pulls.calls import ListPullWorkflows
 from aggregator.pulls.following.statuses import is_for_pulls

@@ -8,7 +8,8 @@ from typing import TypeVar
 import structlog
 
 from aggregator.ci.logs.analyze import Analyzer
-from aggregator.github import NotSent, Rejected, Steps
+from aggregator.github.calls import Steps
+from aggregator.github.failures import NotSent, Rejected
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome, RetryState
 from aggregator.pulls.calls import Pulls

@@ -7,7 +7,8 @@ from typing import NamedTuple
 import trio
 from msgspec.structs import replace
 
-from aggregator.github import Issue, NotSent, ReadSample
+from aggregator.github.calls import Issue, ReadSample
+from aggregator.github.failures import NotSent
 from aggregator.issues.task import FilingTask
 from aggregator.machines.wordings import match_wording
 from aggregator.pulls.agent.absence import forget_absence, is_retry_due, read_absence, record_absence

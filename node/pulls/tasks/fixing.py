@@ -15,7 +15,7 @@ from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.own_commands import OWN
 from aggregator.ci.logs.patterns import Pattern
 from aggregator.commands import Command
-from aggregator.github import Call, Head, Issue, OldFile
+from aggregator.github.calls import Call, Head, Issue, OldFile
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Cause, classify, text_of
 from aggregator.pulls.causes.own import describe_category

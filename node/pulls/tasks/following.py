@@ -5,7 +5,8 @@ from collections import defaultdict
 import structlog
 from msgspec.structs import replace
 
-from aggregator.github import EditIssue, Rejected
+from aggregator.github.calls import EditIssue
+from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import ListPulls, Pulls, ReadPull
 from aggregator.pulls.causes.report import note_merge
 from aggregator.pulls.following.follow import OpenPull, follow, give_up, known_releases

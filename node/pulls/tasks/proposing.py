@@ -9,7 +9,8 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
-from aggregator.github import Issue, Rejected, RemoveLabel
+from aggregator.github.calls import Issue, RemoveLabel
+from aggregator.github.failures import Rejected
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import read_open

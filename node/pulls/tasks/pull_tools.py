@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import structlog
 import trio
 
-from aggregator.github import Call, Head, NotSent, ReadHead, Steps
+from aggregator.github.calls import Call, Head, ReadHead, Steps
+from aggregator.github.failures import NotSent
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
 from aggregator.pulls.comments import approval

@@ -5,7 +5,8 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.logs.analyze import Analyzer
-from aggregator.github import EditIssue, Head, NotSent, ReadIssue, Rejected, try_ask
+from aggregator.github.calls import EditIssue, Head, ReadIssue, try_ask
+from aggregator.github.failures import NotSent, Rejected
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.agent.absence import is_retry_due, read_absence
 from aggregator.pulls.calls import ListPulls, Pull, ReadPull

@@ -12,7 +12,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.commands import Command
-from aggregator.github import Head
+from aggregator.github.calls import Head
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.fix import Checked, Fix
 from aggregator.pulls.proposing.proposal import Proposal

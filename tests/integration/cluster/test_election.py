@@ -19,7 +19,9 @@ from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Origin, Page, PageKey, write_body
-from aggregator.github import Call, CreateClaim, CreateIssue, ListIssues, NotSent, read_issue_marker
+from aggregator.github.calls import Call, CreateClaim, CreateIssue, ListIssues
+from aggregator.github.failures import NotSent
+from aggregator.github.markers import read_issue_marker
 from aggregator.issues.creating.election import ranked
 from aggregator.issues.knowledge import Knowledge
 from aggregator.reason import Reason

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 import structlog
 
-from aggregator.github import AddComment, CreateIssue, ListIssues, ReadIssue, Rejected
+from aggregator.github.calls import AddComment, CreateIssue, ListIssues, ReadIssue
+from aggregator.github.failures import Rejected
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from node.clock import SystemClock

@@ -7,7 +7,8 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from aggregator.github import CreateIssue, NotSent
+from aggregator.github.calls import CreateIssue
+from aggregator.github.failures import NotSent
 from node.clock import SystemClock
 from node.github.access import GitHub
 from node.github.client import GitHubClient

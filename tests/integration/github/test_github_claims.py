@@ -9,18 +9,9 @@ import trio
 from github import GithubException
 from github.Requester import Requester
 
-from aggregator.github import (
-    AdvanceClaim,
-    Claim,
-    CreateClaim,
-    Failure,
-    GraphQLLimited,
-    NotSent,
-    ReadClaim,
-    Rejected,
-    Unsure,
-    ref,
-)
+from aggregator.github.calls import AdvanceClaim, CreateClaim, ReadClaim
+from aggregator.github.claims import Claim, ref
+from aggregator.github.failures import Failure, GraphQLLimited, NotSent, Rejected, Unsure
 from aggregator.reason import Reason
 from tests.integration.github_world import ROOT, SHOP, World, claim, github_world
 

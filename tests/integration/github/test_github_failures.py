@@ -8,7 +8,7 @@ import requests
 import urllib3.exceptions as urllib3_errors
 from github import GithubException
 
-from aggregator.github import Failure, NotSent, Rejected, Unsure
+from aggregator.github.failures import Failure, NotSent, Rejected, Unsure
 from aggregator.reason import Reason
 from node.github.errors import Moved, failure_of
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from github import GithubException
 
-from aggregator.github import (
+from aggregator.github.calls import (
     AddComment,
     Call,
     CreateIssue,
@@ -16,13 +16,11 @@ from aggregator.github import (
     ListComments,
     ListIssues,
     ListNewer,
-    NotSent,
     ReadIssue,
     ReadRights,
-    Rejected,
     Rights,
-    Unsure,
 )
+from aggregator.github.failures import NotSent, Rejected, Unsure
 from aggregator.issues.task import OWN_LABEL
 from aggregator.reason import Reason
 from node.github.errors import about_moved_issue

@@ -9,7 +9,8 @@ import trio
 import trio.testing
 
 from aggregator.ci.calls import ListRuns, ListWorkflows
-from aggregator.github import CreateIssue, NotSent, ReadHead
+from aggregator.github.calls import CreateIssue, ReadHead
+from aggregator.github.failures import NotSent
 from aggregator.issues.life.changes import ListChangedIssues
 from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import ListPulls, ReadChecks

@@ -12,7 +12,8 @@ import trio.lowlevel
 import trio.testing
 from github import Github
 
-from aggregator.github import ListIssues, NotSent, ReadRights, Unsure
+from aggregator.github.calls import ListIssues, ReadRights
+from aggregator.github.failures import NotSent, Unsure
 from aggregator.reason import Reason
 from node.clock import SystemClock
 from node.github.access import GitHub

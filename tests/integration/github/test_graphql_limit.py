@@ -2,7 +2,8 @@
 
 import pytest
 
-from aggregator.github import CreateIssue, DuplicateOf, NotSent
+from aggregator.github.calls import CreateIssue, DuplicateOf
+from aggregator.github.failures import NotSent
 from aggregator.issues.code.calls import ReadObjects
 from aggregator.pulls.calls import MarkReady
 from aggregator.reason import Reason

@@ -2,7 +2,8 @@
 
 import pytest
 
-from aggregator.github import HighestNumber, NotSent, Rejected
+from aggregator.github.calls import HighestNumber
+from aggregator.github.failures import NotSent, Rejected
 from aggregator.issues.code.calls import ReadObjects
 from aggregator.issues.same_bug.open_issues import BODY_CHARS, PAGES, ListOpenIssues
 from node.github import issues

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from github import GithubException
 
-from aggregator.github import is_hidden_pull
+from aggregator.github.failures import is_hidden_pull
 from node.ci.service import _explain_failure
 from node.config import Config
 from node.github.errors import about_issue, failure_of

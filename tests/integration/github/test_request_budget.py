@@ -4,7 +4,7 @@ from collections.abc import AsyncGenerator
 
 import pytest
 
-from aggregator.github import issue_marker
+from aggregator.github.markers import issue_marker
 from aggregator.issues.task import OWN_LABEL
 from aggregator.reason import Reason
 from tests.github.acts import issues

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import trio
 
-from aggregator.github import AdvanceClaim, ReadClaim
+from aggregator.github.calls import AdvanceClaim, ReadClaim
 from aggregator.issues.task import Caps
 from aggregator.reason import Reason
 from node.github import claims

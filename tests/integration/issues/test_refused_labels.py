@@ -3,7 +3,7 @@
 import pytest
 from github import GithubException
 
-from aggregator.github import LabelRejected
+from aggregator.github.failures import LabelRejected
 from aggregator.reason import Reason
 from node.clock import SystemClock
 from node.github.errors import about_new_issue

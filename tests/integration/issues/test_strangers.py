@@ -6,7 +6,7 @@ from typing import Any, cast
 
 import pytest
 
-from aggregator.github import Call, CreateIssue, ListComments, ListIssues, ListNewer
+from aggregator.github.calls import Call, CreateIssue, ListComments, ListIssues, ListNewer
 from aggregator.issues.task import OWN_LABEL
 from aggregator.reason import Reason
 from node.github.access import GitHub

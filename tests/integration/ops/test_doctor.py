@@ -16,7 +16,7 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
-from aggregator.github import NotSent
+from aggregator.github.failures import NotSent
 from aggregator.reason import Reason
 from node.api.client import Forbidden, Refused, Silent, Unreachable
 from node.api.schemas.status import Finding

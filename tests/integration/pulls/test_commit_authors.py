@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import ReadHead
+from aggregator.github.calls import ReadHead
 from aggregator.pulls.calls import CreatePull, ListOwnCommits, MarkReady, PushCommit, ReadPull
 from aggregator.pulls.fix import Change
 from node.config.values import Secret

@@ -2,7 +2,8 @@
 
 import pytest
 
-from aggregator.github import CreateIssue, issue_marker
+from aggregator.github.calls import CreateIssue
+from aggregator.github.markers import issue_marker
 from aggregator.issues.task import Outcome
 from aggregator.pulls.causes.report import make_report, proven_causes
 from aggregator.reason import Reason

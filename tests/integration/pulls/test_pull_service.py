@@ -10,7 +10,8 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from aggregator.github import Call, Head, ReadHead, Unsure
+from aggregator.github.calls import Call, Head, ReadHead
+from aggregator.github.failures import Unsure
 from aggregator.issues.task import Outcome
 from aggregator.issues.text.content import bundle
 from aggregator.pulls.calls import CreatePull, PushCommit, branch_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import ReadHead
+from aggregator.github.calls import ReadHead
 from aggregator.pulls.calls import ListChecks, ListReviews
 from aggregator.pulls.following.standing import read_standing
 from aggregator.reason import Reason

@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import ReadHead
+from aggregator.github.calls import ReadHead
 from aggregator.pulls.calls import ListOwnCommits, PushCommit, ReadChecks
 from aggregator.pulls.fix import Change
 from aggregator.reason import Reason

@@ -12,7 +12,8 @@ from aggregator.ci.logs.packages import list_changed_packages
 from aggregator.ci.runs import Job
 from aggregator.ci.states import flaky
 from aggregator.ci.states.tracker import Tracker
-from aggregator.github import Compute, Failure, NotSent
+from aggregator.github.calls import Compute
+from aggregator.github.failures import Failure, NotSent
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.fix import Reported
 from aggregator.reason import Reason

@@ -12,7 +12,7 @@ from aggregator.ci.runs import Job, Step
 from aggregator.ci.states import flaky, health
 from aggregator.ci.states.tracker import Tracker
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.github import Compute
+from aggregator.github.calls import Compute
 from aggregator.signature import sign
 from aggregator.state import Decision
 from tests.fleet.workflows import job_log

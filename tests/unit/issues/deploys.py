@@ -1,6 +1,6 @@
 """A service whose releases start, stop and fail, while a filer keeps its issues up to date."""
 
-from aggregator.github import EditIssue
+from aggregator.github.calls import EditIssue
 from aggregator.releases.local_runs import update_reports
 from aggregator.releases.witnesses import with_report
 from aggregator.state import kinds

@@ -7,14 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.github import (
-    Claim,
-    State,
+from aggregator.github.claims import Claim, State, read_claim
+from aggregator.github.markers import (
     event_marker,
     has_event,
     has_marker,
     issue_marker,
-    read_claim,
     read_issue_marker,
 )
 from tests.unit.factories import name

@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import NotSent, event_marker
+from aggregator.github.failures import NotSent
+from aggregator.github.markers import event_marker
 from aggregator.issues.knowledge import filed_number, find_closing
 from aggregator.issues.text.render import read_status
 from aggregator.issues.triage.orders import FOREVER

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.github import CreateIssue
+from aggregator.github.calls import CreateIssue
 from aggregator.issues.due.allowance import CRITICAL, Created, name_limit
 from aggregator.issues.due.schedule import Waiting, in_turns
 from aggregator.issues.task import Caps, Outcome

@@ -6,7 +6,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from aggregator.github import CreateClaim, CreateIssue, Failure, NotSent, Rejected
+from aggregator.github.calls import CreateClaim, CreateIssue
+from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.due.schedule import filing_tasks
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingTask

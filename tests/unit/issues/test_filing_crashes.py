@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 
-from aggregator.github import AdvanceClaim, CreateClaim, CreateIssue, Elapsed
+from aggregator.github.calls import AdvanceClaim, CreateClaim, CreateIssue, Elapsed
 from aggregator.reason import Reason
 from tests.seeds import seeds
 from tests.simulation import checks

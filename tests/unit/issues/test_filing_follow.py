@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from aggregator.github import Comment, EditIssue, ReadIssue, event_marker, has_event
+from aggregator.github.calls import Comment, EditIssue, ReadIssue
+from aggregator.github.markers import event_marker, has_event
 from aggregator.issues.text.render import read_status
 from aggregator.reason import Reason
 from tests.unit.desk import LOCAL, Desk, Event, Killed, github, is_filed

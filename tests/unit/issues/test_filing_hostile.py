@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from aggregator.github import CreateIssue
+from aggregator.github.calls import CreateIssue
 from aggregator.issues.listing import read_own_issue
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, merge_subject

@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import has_event, issue_marker
+from aggregator.github.markers import has_event, issue_marker
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.text.render import read_status
 from aggregator.reason import Reason

@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import read_issue_marker
+from aggregator.github.markers import read_issue_marker
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.knowledge import Policy, find_issue
 from aggregator.reason import Reason

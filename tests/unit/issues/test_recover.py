@@ -3,16 +3,10 @@
 import pytest
 
 from aggregator.counts.tally import total
-from aggregator.github import (
-    Claim,
-    CreateIssue,
-    Issue,
-    ListNewer,
-    ReadIssue,
-    Rejected,
-    Rights,
-    issue_marker,
-)
+from aggregator.github.calls import CreateIssue, Issue, ListNewer, ReadIssue, Rights
+from aggregator.github.claims import Claim
+from aggregator.github.failures import Rejected
+from aggregator.github.markers import issue_marker
 from aggregator.issues.creating.create import find_newer
 from aggregator.issues.task import FilingSettings, FilingTask
 from aggregator.issues.text.content import Bundle

@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.counts.tally import total
-from aggregator.github import Compute, CreateClaim, issue_marker
+from aggregator.github.calls import Compute, CreateClaim
+from aggregator.github.markers import issue_marker
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.same_bug.matching import has_message

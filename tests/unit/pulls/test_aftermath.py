@@ -4,7 +4,7 @@ import pytest
 
 from aggregator.ci.logs.record import FailedJob, JobFailure
 from aggregator.ci.states.tracker import Examined, Found
-from aggregator.github import Compute
+from aggregator.github.calls import Compute
 from aggregator.pulls.fix import Change, NoFix
 from aggregator.pulls.following.merges import GitCommit, ListPullCommits, ReadBlob, TreeFile, find_parent
 from aggregator.pulls.following.outcome import QUIET, RETURNED, WEEK, judge_runs

@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import Compute, NotSent
+from aggregator.github.calls import Compute
+from aggregator.github.failures import NotSent
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.calls import ListPatches, ListPulls, Patch, Pull, Pulls, branch_of
 from aggregator.pulls.fix import Reported

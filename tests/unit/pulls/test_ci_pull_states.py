@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import SaveDecision, ask
+from aggregator.github.calls import SaveDecision, ask
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.proposing.choose import due_groups
 from aggregator.pulls.proposing.propose import hold_back, save

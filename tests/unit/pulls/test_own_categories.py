@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import Head
+from aggregator.github.calls import Head
 from aggregator.pulls.fix import Checkout
 from aggregator.records.record import ErrorRecord, ExceptionInfo
 from node.config.load import load

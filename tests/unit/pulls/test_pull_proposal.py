@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.commands import show
-from aggregator.github import Failure
+from aggregator.github.failures import Failure
 from aggregator.pulls.comments.approval import make_proposal
 from aggregator.pulls.fix import Change, Checkout
 from aggregator.pulls.fixers.engine import ENGINE

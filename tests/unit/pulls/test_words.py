@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from aggregator.github import ReadRights, Rights
+from aggregator.github.calls import ReadRights, Rights
 from aggregator.pulls.rounds.words import (
     ReadEditors,
     ReadRemark,

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import EditIssue, ListIssues, ReadIssue, ReadSample
+from aggregator.github.calls import EditIssue, ListIssues, ReadIssue, ReadSample
 from aggregator.issues.text.gap import NO_TRACE, shorten_body
 from aggregator.issues.text.render import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame

@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from aggregator.counts.tally import Total
-from aggregator.github import read_issue_marker
+from aggregator.github.markers import read_issue_marker
 from aggregator.issues.bundles import Related
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from aggregator.commands import show
-from aggregator.github import OldFile
+from aggregator.github.calls import OldFile
 from aggregator.pulls.fix import Checkout, NoFix
 from aggregator.pulls.fixers import search_fix
 from aggregator.records.record import ErrorRecord, Frame

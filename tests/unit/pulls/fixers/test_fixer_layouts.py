@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.commands import show
-from aggregator.github import OldFile
+from aggregator.github.calls import OldFile
 from aggregator.pulls.checks.loading import Fit, judge_fit
 from aggregator.pulls.files.locks import clean_lock
 from aggregator.pulls.files.sources import find_imports

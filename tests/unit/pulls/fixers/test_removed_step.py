@@ -4,7 +4,7 @@ from textwrap import indent
 
 import pytest
 
-from aggregator.github import OldFile
+from aggregator.github.calls import OldFile
 from aggregator.pulls.fix import Checkout
 from aggregator.pulls.fixers import choose_history, find_fix
 from tests.unit.ci_logs import WORKFLOW, failed_job

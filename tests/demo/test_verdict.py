@@ -5,7 +5,8 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from aggregator.issues.text.render import IssueStatus, status_line
+from aggregator.issues.text.issue_status import IssueStatus
+from aggregator.issues.text.status_text import status_line
 from node.api.schemas.errors import ErrorRow, IssueRef
 from tests.demo.cast import Bug
 from tests.demo.hub import Issue

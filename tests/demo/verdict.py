@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.issues.text.render import IssueStatus, read_status
+from aggregator.issues.text.issue_status import IssueStatus, read_status
 from aggregator.text import plural
 from node.api.schemas.errors import ErrorRow
 from tests.demo.cast import Bug

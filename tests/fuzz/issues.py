@@ -2,7 +2,8 @@
 
 from aggregator.github import markers
 from aggregator.github.claims import Claim, read_claim
-from aggregator.issues.text.render import IssueStatus, read_status, replace_status, status_line
+from aggregator.issues.text.issue_status import IssueStatus, read_status, replace_status
+from aggregator.issues.text.status_text import status_line
 from tests.unit.issues.text.test_render import BUNDLE
 
 KEY = b"k" * 32

@@ -13,7 +13,7 @@ from aggregator.counts.page import BadPage, read_body
 from aggregator.github.claims import read_claim
 from aggregator.github.markers import event_marker, has_event, hidden_lines, read_issue_marker
 from aggregator.issues.listing import event_of
-from aggregator.issues.text.render import read_status, replace_status
+from aggregator.issues.text.issue_status import read_status, replace_status
 from aggregator.upgrade.formats import split_by_service
 from node import config
 from node.cluster import fleet_file, join

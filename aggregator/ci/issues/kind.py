@@ -27,7 +27,7 @@ from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.text import render
+from aggregator.issues.text import heading
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
@@ -137,7 +137,7 @@ def _show_failure(plan: IssuePlan, record: ErrorRecord, work: WorkView, issue: I
     if any(
         each.title == title and each.number != issue.number for each in work.listed.by_number.values()
     ):
-        title = render.with_ending(title, f" ({bundle.group[:SHORT_NAME]})")
+        title = heading.with_ending(title, f" ({bundle.group[:SHORT_NAME]})")
     return plan._replace(remark=remark, body=ci_text.with_title(body, title), title=title)
 
 

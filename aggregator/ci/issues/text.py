@@ -20,16 +20,11 @@ from aggregator.ci.states.flaky import IN_A_ROW, NAMED_RUNNERS
 from aggregator.github.calls import Issue
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.text import render
+from aggregator.issues.text import heading
 from aggregator.issues.text.footer import finish_body
-from aggregator.issues.text.render import (
-    BODY_CHARS,
-    ERROR_BYTES,
-    LOG_BYTES,
-    fence,
-    short,
-    with_line,
-)
+from aggregator.issues.text.heading import short
+from aggregator.issues.text.issue_status import BODY_CHARS, with_line
+from aggregator.issues.text.render import ERROR_BYTES, LOG_BYTES, fence
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature import sign
@@ -82,7 +77,7 @@ def body(
         reason(record, settings) if record else fence(bundle.total.title, ERROR_BYTES),
         # A new issue is open. If its error is over already, that turn is still to be made.
         status_line(error, settings, now, error.turn if error.is_open else 0)
-        + _mark_title(render.title(bundle, record, settings)),
+        + _mark_title(heading.title(bundle, record, settings)),
     ]
     facts = [details(record, settings.stack_trace) if record else ""]
     promise, has_node = "and closes it when the failure is over.", settings.node != WITHOUT_FLEET
@@ -97,7 +92,7 @@ def with_failure(body: str, record: ErrorRecord, settings: FilingSettings) -> st
 
 def title_of(bundle: Bundle, record: ErrorRecord, settings: FilingSettings) -> str:
     """The title for this very failure. That of the counts is about the first one."""
-    return render.title(_with_error_title(bundle, record), record, settings)
+    return heading.title(_with_error_title(bundle, record), record, settings)
 
 
 def has_own_title(issue: Issue, bundle: Bundle, record: ErrorRecord, settings: FilingSettings) -> bool:
@@ -112,7 +107,7 @@ def has_own_title(issue: Issue, bundle: Bundle, record: ErrorRecord, settings: F
         kinds.update(f"{each} failed" for each in (job.name, job.step, *tests) if each in issue.title)
     masked = [ErrorRecord(type=kind, message=line) for kind in kinds for line in lines]
     ours = [bundle, *(_with_error_title(bundle, each) for each in masked)]
-    return _OWN_ENDING.sub("", issue.title) in {render.title(each, None, settings) for each in ours}
+    return _OWN_ENDING.sub("", issue.title) in {heading.title(each, None, settings) for each in ours}
 
 
 def with_title(body: str, title: str) -> str:

@@ -14,7 +14,7 @@ from aggregator.issues.creating.consent import may_assign
 from aggregator.issues.life.closings import is_app
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.task import Outcome
-from aggregator.issues.text import render
+from aggregator.issues.text import heading
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import kinds
 from aggregator.state.triage import Assigned, Labelled
@@ -30,10 +30,10 @@ Names = tuple[str, ...]
 def find_lacking(work: Work, issue: Issue) -> tuple[Names, Names]:
     """Labels and logins."""
     bundle, settings = work.task.bundle, work.settings
-    sent = render.fixed_labels(bundle, settings)
+    sent = heading.fixed_labels(bundle, settings)
     return (
-        _without(render.labels(bundle, settings), (*sent, *issue.labels)),
-        _without(render.assignees(bundle), issue.assignees),
+        _without(heading.labels(bundle, settings), (*sent, *issue.labels)),
+        _without(heading.assignees(bundle), issue.assignees),
     )
 
 
@@ -50,7 +50,7 @@ def begin_additions(work: Work, issue: Issue) -> Steps[None]:
     work.retry.unfinished, work.retry.tries_left = issue, TRIES
     # With a personal token, GitHub credits the fleet's labels to the token's owner.
     if not is_app(issue.author):
-        labels = render.labels(work.task.bundle, work.settings)[:_RECORDED_LABELS]
+        labels = heading.labels(work.task.bundle, work.settings)[:_RECORDED_LABELS]
         value = Labelled(issue.number, labels)
         yield from save_decision(kinds.LABELS, work.task.group, issue.repository, value=value)
     yield from continue_additions(work)

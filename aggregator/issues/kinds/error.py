@@ -44,7 +44,7 @@ from aggregator.issues.life.releases import Span, find_spans
 from aggregator.issues.life.running import list_first_starts
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.text import render
+from aggregator.issues.text import heading, render
 from aggregator.issues.text.related import related_to
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
@@ -117,7 +117,7 @@ class ErrorIssue(IssueKind):
         return render.body(bundle, record, settings, now)
 
     def choose_labels(self, bundle: Bundle, settings: FilingSettings) -> tuple[str, ...]:
-        return render.fixed_labels(bundle, settings)
+        return heading.fixed_labels(bundle, settings)
 
     # Should it be open?
 

@@ -3,7 +3,7 @@
 from aggregator.github.calls import Issue, Steps, save_decision
 from aggregator.issues.first_seen import MARGIN, find_first_seen
 from aggregator.issues.life.filed import Filed
-from aggregator.issues.text.render import read_status
+from aggregator.issues.text.issue_status import read_status
 from aggregator.state import kinds
 from aggregator.state.outages import is_outage
 

@@ -48,9 +48,9 @@ from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.life.turns import change_issue
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import MANUAL_LABEL, OWN_LABEL, FilingSettings
+from aggregator.issues.text.issue_status import IssueStatus, read_status
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.quiet_text import describe_quiet_closing, with_quiet_line
-from aggregator.issues.text.render import IssueStatus, read_status
 from aggregator.issues.triage.lookups import find_log, find_own_labels, find_recorded_provenance
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds

@@ -41,7 +41,7 @@ from aggregator.issues.patterns.pattern_text import (
     write_pattern_line,
 )
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.text import render
+from aggregator.issues.text import heading, issue_status, render, status_text
 from aggregator.issues.text.late_trace import find_unedited_gap
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.newer_note import keep_newer_note
@@ -160,7 +160,7 @@ def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: flo
     url = settings.url_of(bundle.repository)
     body = yield from ask(Compute(partial(_write_body, issue, bundle, sample, now, url)))
     body = with_mute(body, filed.shared.read(kinds.MUTE, bundle.group))
-    if len(body) <= render.BODY_CHARS:
+    if len(body) <= issue_status.BODY_CHARS:
         yield from ask(EditIssue(issue.repository, issue.number, body=body, title=title))
 
 
@@ -172,8 +172,8 @@ def _choose_title(
     settings: FilingSettings,
 ) -> str | None:
     """None: the title stays. It is a person's unless one of the `earlier` bundles gives it."""
-    ours = {render.title(each, record, settings) for each in earlier for record in (sample, None)}
-    old, new = _ENDING.sub("", issue.title), render.title(bundle, sample, settings)
+    ours = {heading.title(each, record, settings) for each in earlier for record in (sample, None)}
+    old, new = _ENDING.sub("", issue.title), heading.title(bundle, sample, settings)
     return new if old in ours and old != new else None
 
 
@@ -182,6 +182,8 @@ def _write_body(issue: Issue, bundle: Bundle, sample: ErrorRecord | None, now: f
     # With the former title, the gap would look edited.
     if gap := find_unedited_gap(issue, bundle.total.title):
         body = body[: gap.start()] + render.describe_gap(bundle.total.title) + body[gap.end() :]
-    status = render.status_of(bundle, now, render.read_status(body))
-    body = keep_newer_note(body, render.replace_status(body, render.status_line(bundle, status, url)))
+    status = issue_status.status_of(bundle, now, issue_status.read_status(body))
+    body = keep_newer_note(
+        body, issue_status.replace_status(body, status_text.status_line(bundle, status, url))
+    )
     return with_pattern_line(body, write_pattern_line(bundle.pattern, len(bundle.groups), sample))

@@ -5,7 +5,7 @@ import re
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.footer import MUTE_CHARS, finish_body
-from aggregator.issues.text.render import with_line
+from aggregator.issues.text.issue_status import with_line
 from aggregator.redact import redact_public
 from aggregator.schedules.plans import describe_plan
 from aggregator.state.jobs import ScheduledJob

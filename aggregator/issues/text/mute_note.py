@@ -7,8 +7,8 @@ import re
 from hashlib import blake2b
 from typing import Any
 
+from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.issues.text.release_text import describe_release
-from aggregator.issues.text.render import BODY_CHARS
 from aggregator.issues.triage.orders import REASON_BYTES, end_of, reason_of
 from aggregator.redact import redact_public
 from aggregator.text import dated_time, plural, truncate, word

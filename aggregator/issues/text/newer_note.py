@@ -11,15 +11,15 @@ from hashlib import blake2b
 from msgspec.structs import replace
 
 from aggregator.counts.release_names import read_release
-from aggregator.issues.text.release_text import describe_release
-from aggregator.issues.text.render import (
+from aggregator.issues.text.issue_status import (
     MARK_BYTES,
     NAMES,
-    enumerated,
     hide_status,
     read_status,
     replace_status,
 )
+from aggregator.issues.text.release_text import describe_release
+from aggregator.issues.text.status_text import enumerated
 
 _STATUS_START = "<!-- error-aggregator-status "
 _OPENING = "**This error has not occurred in the newer "

@@ -8,9 +8,10 @@ from collections.abc import Collection
 from functools import partial
 from hashlib import blake2b
 
+from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.issues.text.newer_note import with_newer_note
 from aggregator.issues.text.release_text import describe_release
-from aggregator.issues.text.render import BODY_CHARS, enumerated
+from aggregator.issues.text.status_text import enumerated
 
 _NOTE = re.compile(
     r"(?:\r?\n){0,2}(?:\*\*This error has occurred only in [^\r\n]{0,1500}?)?"

@@ -33,7 +33,7 @@ from aggregator.issues.life.returns import Progress, last_seen
 from aggregator.issues.life.turns import change_issue
 from aggregator.issues.listing import comment_once, read_own_issue
 from aggregator.issues.rules.counting import without_excluded
-from aggregator.issues.text.render import with_line
+from aggregator.issues.text.issue_status import with_line
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, joined, kinds

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from aggregator.issues.text.render import read_status
+from aggregator.issues.text.issue_status import read_status
 from tests.fleet.fleet import SETTINGS, WITHIN, Fleet, fleet, name, together
 from tests.fleet.founding import WINDOW, Founded
 from tests.integration.standin import Hub

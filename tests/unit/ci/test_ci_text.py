@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.ci.issues import text
 from aggregator.ci.logs.advice import ADVICE
-from aggregator.issues.text import render
+from aggregator.issues.text import heading, issue_status
 from aggregator.state.ci import CiError, Position
 from node.ci.cli.analyze import describe
 from tests.unit.ci_logs import RUN, analyze, record_of, step
@@ -58,7 +58,7 @@ def test_notes_stay_wherever_people_put_them(note):
 def test_rewritten_body_gets_the_failure_once_and_a_full_one_stays():
     body = text.with_failure("Mine.", TEST, SETTINGS)
     assert text.with_failure(body, TYPES, SETTINGS) == text.with_failure("Mine.", TYPES, SETTINGS)
-    full = "x" * render.BODY_CHARS
+    full = "x" * issue_status.BODY_CHARS
     assert text.with_failure(full, TEST, SETTINGS) == full
 
 
@@ -68,7 +68,7 @@ def test_title_is_ours_until_somebody_changes_it():
 
     body, newer = write(TYPES), text.title_of(BUNDLE, TEST, SETTINGS)
     for title, written in [
-        (render.title(BUNDLE, TYPES, SETTINGS), body),
+        (heading.title(BUNDLE, TYPES, SETTINGS), body),
         (newer, text.with_title(body, newer)),
         (newer, text.with_title(without_marks(body), newer)),
         ("CI failed: a.ts(<n>,<n>): error TS<n>: no object", without_marks(body)),

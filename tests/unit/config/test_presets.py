@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from aggregator.issues.text import render
+from aggregator.issues.text import heading
 from tests.unit.issues.text.test_render import BUNDLE, RECORD, SETTINGS
 
 PRESETS = sorted((Path(__file__).parents[3] / "configs" / "presets").glob("*.toml"))
@@ -29,10 +29,10 @@ TITLES = {
 def test_preset_produces_its_labels_and_titles(path: Path):
     preset = tomllib.loads(path.read_text())
     settings = msgspec.structs.replace(SETTINGS, labels=tuple(preset["labels"]), title=preset["title"])
-    assert render.labels(BUNDLE, settings)[1:] == EXPECTED.get(
-        path.stem, render.labels(BUNDLE, settings)[1:]
+    assert heading.labels(BUNDLE, settings)[1:] == EXPECTED.get(
+        path.stem, heading.labels(BUNDLE, settings)[1:]
     )
-    title = render.title(BUNDLE, RECORD, settings)
+    title = heading.title(BUNDLE, RECORD, settings)
     assert title.startswith(TITLES.get(path.stem, ""))
     assert "{" not in title
 

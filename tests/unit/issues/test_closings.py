@@ -7,7 +7,7 @@ from aggregator.issues.life.closings import stale_labels
 from aggregator.issues.life.filed import is_closed
 from aggregator.issues.life.review import POLLED
 from aggregator.issues.task import OWN_LABEL, Caps
-from aggregator.issues.text.render import read_status
+from aggregator.issues.text.issue_status import read_status
 from aggregator.issues.triage.lookups import find_assignees
 from aggregator.issues.triage.orders import FOREVER, mute_until
 from aggregator.notify import new_error

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from aggregator.github.failures import NotSent
 from aggregator.github.markers import event_marker
 from aggregator.issues.knowledge import filed_number, find_closing
-from aggregator.issues.text.render import read_status
+from aggregator.issues.text.issue_status import read_status
 from aggregator.issues.triage.orders import FOREVER
 from aggregator.reason import Reason
 from aggregator.state import canonical, issue_subject, joined, kinds, merge_subject

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.issues.text import render
+from aggregator.issues.text import heading, render
 from aggregator.output.lines import clean
 from aggregator.output.traces import read_text
 from aggregator.records.public import select_public
@@ -41,7 +41,7 @@ def publish(record):
     return "\n".join(
         (
             sign(record).title,
-            render.title(BUNDLE, stored, SETTINGS),
+            heading.title(BUNDLE, stored, SETTINGS),
             render.body(BUNDLE, stored, SETTINGS, NOW),
         )
     )

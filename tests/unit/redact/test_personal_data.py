@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.issues.text import render
+from aggregator.issues.text import heading, render
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.redact import redact_public, redact_text, redact_value
 from aggregator.signature import sign
@@ -32,7 +32,7 @@ def test_no_field_brings_personal_data_into_an_issue(value):
     total = replace(TOTAL, title=sign(record).title, services=names, releases=names, environments=names)
     bundle = replace(BUNDLE, total=total, machines=(value,))
     settings = replace(SETTINGS, title="{type} {message} {function} {service}")
-    text = render.title(bundle, record, settings) + render.body(bundle, record, settings, NOW)
+    text = heading.title(bundle, record, settings) + render.body(bundle, record, settings, NOW)
     assert not [part for part in ("buyer", "1111", "5555", "822463") if part in text]
     assert redact_public(f"to <{value}>: refused") in ("to <[email]>: refused", "to <[card]>: refused")
 

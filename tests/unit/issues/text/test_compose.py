@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.issues.text.render import BODY_CHARS
+from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause

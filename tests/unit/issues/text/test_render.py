@@ -12,9 +12,9 @@ from aggregator.counts.tally import Total
 from aggregator.github.markers import read_issue_marker
 from aggregator.issues.bundles import Related
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.text import render
+from aggregator.issues.text import heading, render
 from aggregator.issues.text.content import Bundle
-from aggregator.issues.text.render import BODY_CHARS
+from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.traceback_text import request_and_task
 from tests.unit.factories import name
@@ -223,7 +223,7 @@ def test_a_secret_that_reached_the_record_does_not_reach_the_issue():
         BUNDLE, total=msgspec.structs.replace(TOTAL, title=f"ValueError: {secret}")
     )
     assert secret not in written(bundle, leaky)
-    assert secret not in render.title(bundle, leaky, SETTINGS)
+    assert secret not in heading.title(bundle, leaky, SETTINGS)
 
 
 FULL = ErrorRecord(
@@ -348,8 +348,10 @@ def test_text_of_a_record_has_no_effect_on_github(record: ErrorRecord, text: str
 )
 @pytest.mark.long
 def test_title_is_one_short_line_without_effects(record: ErrorRecord, text: str, template: str):
-    title = render.title(hostile_bundle(text), record, msgspec.structs.replace(SETTINGS, title=template))
-    assert 0 < len(title) <= render.TITLE_CHARS
+    title = heading.title(
+        hostile_bundle(text), record, msgspec.structs.replace(SETTINGS, title=template)
+    )
+    assert 0 < len(title) <= heading.TITLE_CHARS
     assert len(title.splitlines()) == 1
     assert re.search(r"@\w|[\u200b-\u200f]", title) is None
     title.encode()
@@ -358,7 +360,7 @@ def test_title_is_one_short_line_without_effects(record: ErrorRecord, text: str,
 def title_of(known: str, record: ErrorRecord | None, template: str = SETTINGS.title) -> str:
     """The title of the issue if `errors` shows the title `known`."""
     bundle = msgspec.structs.replace(BUNDLE, total=msgspec.structs.replace(TOTAL, title=known))
-    return render.title(bundle, record, msgspec.structs.replace(SETTINGS, title=template))
+    return heading.title(bundle, record, msgspec.structs.replace(SETTINGS, title=template))
 
 
 @pytest.mark.parametrize(
@@ -415,7 +417,7 @@ def test_issue_has_the_expected_labels(
     templates: tuple[str, ...], severity: int, expected: tuple[str, ...]
 ):
     bundle = msgspec.structs.replace(BUNDLE, total=msgspec.structs.replace(TOTAL, severity=severity))
-    assert render.labels(bundle, msgspec.structs.replace(SETTINGS, labels=templates)) == expected
+    assert heading.labels(bundle, msgspec.structs.replace(SETTINGS, labels=templates)) == expected
 
 
 def test_a_generated_password_without_a_name_does_not_reach_the_issue():
@@ -430,4 +432,4 @@ def test_a_generated_password_without_a_name_does_not_reach_the_issue():
         BUNDLE, total=msgspec.structs.replace(TOTAL, title=f"ValueError: Duplicate entry {secret}")
     )
     assert secret not in written(bundle, leaky)
-    assert secret not in render.title(bundle, leaky, SETTINGS)
+    assert secret not in heading.title(bundle, leaky, SETTINGS)

@@ -7,15 +7,14 @@ from hypothesis import strategies as st
 
 from aggregator.counts.affected import pack
 from aggregator.issues.text.content import Bundle
-from aggregator.issues.text.render import (
+from aggregator.issues.text.issue_status import (
     BODY_CHARS,
     IssueStatus,
-    enumerated,
     needs_update,
     read_status,
     replace_status,
-    status_line,
 )
+from aggregator.issues.text.status_text import enumerated, status_line
 from aggregator.text import clock_time
 from tests.unit.issues.text.test_render import BUNDLE, NOW, TOTAL
 from tests.unit.strategies import hostile

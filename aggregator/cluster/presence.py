@@ -4,9 +4,13 @@ Every node sends its presence once in a `period`, which grows with the nodes tha
 periods, it is away and no candidate. A node that stops says goodbye and is gone at once. Two nodes that see different
 candidates for a while do double work, and no harm.
 
+A full node before `OLDEST` is refused in the handshake, but gossip may still bring its presence. It never counts as
+being there. Otherwise this node would leave the issues, notifications and missed jobs to a node that lacks its counts.
+
 All times are seconds on this node's elapsed clock, except where a comment says otherwise.
 """
 
+import re
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -20,11 +24,27 @@ MISSED = 3  # periods without a word until a node is away
 SMALL = 8  # In a fleet of up to this many nodes, every presence travels at once.
 DELAY_SHARE = 0.4  # A presence may wait for this share of a period at each hop.
 ABSENT = 1_000  # nodes that are away or have left, and whose last presence is kept
+# Full nodes share a fleet from this release on. When you raise it, delete the branches that name an earlier release.
+OLDEST = (0, 29)
+TOO_OLD_MEMORY = (
+    3_600.0  # A member that is too old is reported for this many seconds after it was last heard.
+)
 
 
 class Seen(NamedTuple):
     presence: Presence
     received: float
+
+
+class _TooOld(NamedTuple):
+    version: str
+    heard: float
+
+
+def is_too_old(version: str) -> bool:
+    """Whether this names a release before `OLDEST`. Another implementation may send any other text."""
+    numbers = re.match(r"(\d{1,9})\.(\d{1,9})\.\d{1,9}\Z", version, re.ASCII)
+    return numbers is not None and (int(numbers[1]), int(numbers[2])) < OLDEST
 
 
 def pulse_of(takeover_age: float) -> float:
@@ -59,9 +79,15 @@ class Peers:
         self.seen: dict[str, Seen] = {}  # by peer id; the oldest first
         self.twins = Twins()
         self._recent: dict[str, Seen] = {}  # without those that left or fell silent; the oldest first
+        self._too_old: dict[str, _TooOld] = {}  # by peer id
 
     def receive(self, peer: str, presence: Presence, now: float) -> bool:
-        """Take in a presence. Returns False if it is older than the known one."""
+        """Take in a presence. Returns False if it is older than the known one, or its version is too old."""
+        self.note_version(peer, presence.version, now)
+        if is_too_old(presence.version):
+            if presence.leaving:
+                del self._too_old[peer]
+            return False
         self.twins.on_message(peer, presence.incarnation, now, presence.leaving)
         known = self.seen.get(peer)
         if known and presence.at <= known.presence.at:
@@ -78,6 +104,22 @@ class Peers:
         while len(self.seen) > len(self._recent) + ABSENT:
             del self.seen[next(each for each in self.seen if each not in self._recent)]
         return True
+
+    def note_version(self, peer: str, version: str, now: float) -> None:
+        """A member has named its version, in a hello or a presence."""
+        self._too_old.pop(peer, None)
+        if is_too_old(version):
+            self._too_old[peer] = _TooOld(version, now)
+        if len(self._too_old) > ABSENT:
+            del self._too_old[next(iter(self._too_old))]
+
+    def find_too_old(self, now: float) -> dict[str, str]:
+        """The versions of the running members that must be upgraded, by peer id."""
+        return {
+            peer: each.version
+            for peer, each in self._too_old.items()
+            if now - each.heard <= TOO_OLD_MEMORY
+        }
 
     def longest_silence(self) -> float:
         """Seconds without a presence until a node is away."""

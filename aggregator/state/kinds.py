@@ -61,7 +61,7 @@ class Kind(NamedTuple):
 
 
 class Mute(TypedDict):
-    """`has_known_condition` lists the conditions. With any other one, the group stays muted.
+    """`lookups.is_muted` lists the conditions. With any other one, the group stays muted.
 
     The mute of a caller may also have the key `callers.MUTED_WITH`.
     """
@@ -196,16 +196,3 @@ def is_valid_decision(decision: Decision) -> bool:
     if kind is None or not all(names) or kind.names not in (None, len(names)):
         return False
     return decision.value is None or kind.accepts(decision.value)
-
-
-def has_known_condition(mute: Any) -> bool:
-    match mute:
-        case (
-            {"until": "forever"}
-            | {"until": "rate", "count": int()}  # ends with more occurrences than that in one window
-            | {"until": "release", "release": str()}  # ends with an occurrence in that release
-            | {"until": "environment", "environment": str()}
-        ):
-            return True
-        case _:
-            return False

@@ -30,11 +30,6 @@ class Sums:
             total -= _mark(name, old)
         self._totals[bucket] = total % MODULUS
 
-    def __add__(self, other: "Sums") -> "Sums":
-        both = Sums()
-        both._totals = [(a + b) % MODULUS for a, b in zip(self._totals, other._totals, strict=True)]
-        return both
-
     def all(self) -> list[bytes]:
         """The sum of each bucket, 16 bytes."""
         return [total.to_bytes(16) for total in self._totals]

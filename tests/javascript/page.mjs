@@ -1,13 +1,13 @@
-// Pages and sums over them: see "Pages" in docs/internals/protocols.md. A page is [key, sequence, body, signature],
+// Pages and their marks: see "Pages" in docs/internals/protocols.md. A page is [key, sequence, body, signature],
 // its key [[peer, run], window, number].
 import { peerIdFromString } from '@libp2p/peer-id'
-import { pack, sha256, sumOf, unpack } from './wire.mjs'
+import { pack, sha256, unpack } from './wire.mjs'
 
 const CONTEXT = Buffer.from('error-aggregator page 1\0')
 const TALLIES = 64
 const PAGES = 128
 const BODY_BYTES = 128 * 1024
-export const FUTURE = 3600 // seconds
+const FUTURE = 3600 // seconds
 
 // What an origin signs.
 export const message = ([key, sequence, body], fleet, length) =>
@@ -19,11 +19,11 @@ export async function signed (key, sequence, tallies, fleet, length, privateKey)
 }
 
 const hash = page => sha256(page[2], page[3])
-export const versionOf = page => [page[0], page[1], hash(page)]
+const versionOf = page => [page[0], page[1], hash(page)]
 export const mark = page => sha256(pack(versionOf(page)))
 
 // Whether a version [key, sequence, hash] would replace `ours`.
-export const replaces = ([, sequence, theirHash], ours) => ours == null ||
+const replaces = ([, sequence, theirHash], ours) => ours == null ||
   sequence > ours[1] || (sequence === ours[1] && Buffer.compare(Buffer.from(theirHash), hash(ours)) > 0)
 
 // Why a page is not taken; '' if it is.
@@ -59,13 +59,6 @@ export class Pages {
   }
 
   get = key => this.#pages.get(name(key))
-
-  #where = wanted => [...this.#pages.values()].filter(([[, window]]) => wanted(window))
-  #sum = wanted => sumOf(this.#where(wanted).map(mark), 32)
-  windows = lowest => [...new Set(this.#where(window => window >= lowest).map(([[, window]]) => window))]
-  sumFrom = lowest => this.#sum(window => window >= lowest)
-  sumOfWindow = wanted => this.#sum(window => window === wanted)
-  versions = wanted => this.#where(window => window === wanted).map(versionOf)
 
   counts () {
     const counts = {}

@@ -2,8 +2,8 @@
 // with its private key, whom to dial. Commands come as lines of JSON; what the peer has is printed as one, whenever it changed.
 //
 //   {"tell": [tally, …], "number": 0, "sequence": 1}   write a page of the present window and gossip it
-//   {"keep": [tally, …], "number": 1, "sequence": 1}   write a page and gossip nothing: it is only given to who asks
-//   {"sync": true}                                     from now on answer and ask
+//
+// It does not sync, so it has only what gossip brings.
 import { randomBytes } from 'node:crypto'
 import { createInterface } from 'node:readline'
 import { noise } from '@chainsafe/libp2p-noise'
@@ -18,17 +18,14 @@ import { createLibp2p } from 'libp2p'
 import { State } from './state.mjs'
 import { Roster, asking, introduction, isBan } from './member.mjs'
 import { Pages, refusal, signed } from './page.mjs'
-import { answer, pull } from './sync.mjs'
 import { hex, opened, pack, serve, unpack } from './wire.mjs'
 
 const HELLO = '/error-aggregator/hello/1'
 const KEYS = '/error-aggregator/keys/1'
-const SYNC = '/error-aggregator/sync/1'
 const TOPIC = 'error-aggregator/1'
 const FORMAT = 1
 const LOOKBACK = 86_400 // seconds
 const PRESENCE = 5_000 // milliseconds
-const SYNC_EVERY = 1_000 // milliseconds
 
 const given = JSON.parse(process.argv[2])
 const bytes = text => Buffer.from(text, 'hex')
@@ -39,7 +36,7 @@ const key = await generateKeyPairFromSeed('Ed25519', bytes(given.seed))
 const fleet = bytes(given.fleet)
 const roster = new Roster(fleet)
 const has = { pages: new Pages(), state: new State(), horizon: windowAt(now() - LOOKBACK) }
-const came = { messages: 0, gossip: 0, sync: 0 } // messages of members; pages that changed something
+const came = { messages: 0 } // of members
 const refused = {}
 const run = randomBytes(8).toString('hex')
 const present = windowAt(now()) // of all that this peer counts: its run is short
@@ -73,8 +70,7 @@ const hello = () => pack({ ...invited, version: 'javascript', length: given.leng
 function show () {
   console.log(JSON.stringify({
     counts: has.pages.counts(),
-    sum: hex(has.pages.sumFrom(has.horizon)),
-    sum_of_state: hex(has.state.sum()),
+    facts: has.state.facts(),
     decisions: has.state.decisions('mute').map(([, subject]) => subject),
     members: roster.chains.map(({ peer }) => peer),
     came,
@@ -88,7 +84,7 @@ function refuse (reason) {
 
 // What came from outside.
 
-async function takePages (pages, way) {
+async function takePages (pages) {
   const bans = has.state.bans()
   const gate = { fleet, length: given.length, horizon: has.horizon, now: now() }
   gate.isMember = peer => roster.isMember(peer, bans)
@@ -96,7 +92,7 @@ async function takePages (pages, way) {
   for (const page of pages) {
     const reason = await refusal(page, gate).catch(() => 'malformed')
     if (reason) refuse(reason)
-    else if (has.pages.put(page)) came[way] += 1
+    else has.pages.put(page)
   }
 }
 
@@ -120,14 +116,14 @@ async function heard ({ from, data }) {
   if (data[0] !== FORMAT) return refuse('format')
   came.messages += 1
   const message = unpack(data.subarray(1))
-  if (message.type === 'pages') await takePages(message.pages, 'gossip')
+  if (message.type === 'pages') await takePages(message.pages)
   if (message.type === 'state') await takeEntries(message.facts ?? [], message.decisions ?? [])
   show()
 }
 
 const tell = message => node.services.pubsub.publish(TOPIC, Buffer.concat([Buffer.of(FORMAT), pack(message)]))
 
-// Introductions, and questions once both know each other.
+// Introductions.
 
 async function welcomed (peer, answer) {
   const { chain, path, length, member } = unpack(answer)
@@ -154,17 +150,6 @@ async function introduce (connection) {
   await beHere()
 }
 
-async function keepInSync (connection) {
-  const ask = await opened(connection, SYNC)
-  while (connection.status === 'open') {
-    const got = await pull(ask, has, now())
-    await takeEntries(got.facts, got.decisions)
-    await takePages(got.pages, 'sync')
-    show()
-    await new Promise(resolve => setTimeout(resolve, SYNC_EVERY))
-  }
-}
-
 await node.handle(HELLO, (stream, connection) => serve(stream, async question => {
   return await welcomed(connection.remotePeer.toString(), question) ? hello() : pack({ refused: 'NOT_A_MEMBER' })
 }))
@@ -178,17 +163,9 @@ await introduce(connection)
 
 for await (const line of createInterface({ input: process.stdin })) {
   const command = JSON.parse(line)
-  if (command.sync) {
-    await node.handle(SYNC, (stream, { remotePeer }) => serve(stream, async question => {
-      return roster.has(remotePeer.toString(), has.state.bans()) ? answer(question, has) : Buffer.alloc(0)
-    }))
-    keepInSync(connection).catch(error => refuse(error.message))
-  } else {
-    const pageKey = [origin, present, command.number]
-    const page = await signed(pageKey, command.sequence, command.tell ?? command.keep, fleet, given.length, key)
-    has.pages.put(page)
-    if (command.tell) await tell({ type: 'pages', pages: [page] })
-  }
+  const page = await signed([origin, present, command.number], command.sequence, command.tell, fleet, given.length, key)
+  has.pages.put(page)
+  await tell({ type: 'pages', pages: [page] })
   show()
 }
 await tell({ type: 'presence', incarnation: run, at: now() + 0.001, version: 'javascript', leaving: true })

@@ -28,6 +28,8 @@ export class State {
     if (old == null || Buffer.compare(rank(decision), rank(old)) > 0) this.#decisions.set(name, decision)
   }
 
+  facts = () => [...this.#facts.values()].map(({ key, fact }) => [key, fact])
+
   decisions = kind => [...this.#decisions.values()].filter(decision => decision[0] === kind)
 
   // When who is banned was banned, by peer or key of an invitation.
@@ -41,14 +43,8 @@ export class State {
     return marks.map(each => sumOf(each, 16))
   }
 
-  sum = () => sha256(...this.sums()).subarray(0, 16)
-
-  // The entries of all buckets whose sum is not as given.
-  differing (sums) {
-    const wanted = new Set(this.sums().flatMap((sum, n) => sums[n] && sum.equals(sums[n]) ? [] : [n]))
-    const facts = [...this.#facts.values()].filter(({ key }) => wanted.has(bucket(nameOfFact(key))))
-    const decisions = [...this.#decisions.values()].filter(decision => wanted.has(bucket(nameOfDecision(decision))))
-    return { facts: facts.map(({ key, fact }) => [key, fact]), decisions }
+  sum () {
+    return sha256(...this.sums()).subarray(0, 16)
   }
 
   * #entries () {

@@ -12,6 +12,7 @@ import pytest
 
 from aggregator.cluster import sync as sync_rules
 from aggregator.cluster.presence import FirstSync
+from aggregator.cluster.sync2 import answer
 from aggregator.state import Decision
 from node.cluster import sync
 from tests.simulation import checks, node
@@ -89,7 +90,7 @@ def test_node_without_its_disk_receives_all_of_a_large_shared_state_before_it_fi
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The only node that may file restarts just before the tick. The mute is one of many entries."""
-    monkeypatch.setattr(sync_rules, "ANSWER_BYTES", 6_000)
+    monkeypatch.setattr(answer, "ANSWER_BYTES", 6_000)
     steps = [
         Step(0.0, "start", "alice"),
         Step(1.0, "start", "bob"),
@@ -115,7 +116,7 @@ class Dozing(VirtualNetwork):
 
     async def request(self, peer: str, protocol: str, payload: bytes, deadline: float) -> bytes:
         alice = self.node
-        if (alice.place, protocol) == ("alice", sync.PROTOCOL_2) and 912 < alice.world.now - START < 960:
+        if (alice.place, protocol) == ("alice", sync.PROTOCOL) and 912 < alice.world.now - START < 960:
             alice.sleep(START + 1804.5 - alice.world.now)
         return await super().request(peer, protocol, payload, deadline)
 

@@ -91,7 +91,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     path: MemberPath = []
     edition: Hash | None = None  # of its patterns; None: keep yours
     excerpt: Excerpt | None = None  # if the request has asked, and has another one
-    checked_in: bool = False  # it has stored the check-ins, which an earlier release ignores
+    checked_in: bool = False  # It has stored the check-ins. A full node of 0.2.0 may ignore them.
     erasures: ErasureOffer | None = None  # if the request has another tag
     occurrences: int = 0  # that the next request may bring
     repeat_pause: int = 0  # Mere repeats should wait this many seconds; see `repeats.py`.

@@ -28,7 +28,7 @@ class LightProof(msgspec.Struct, frozen=True, array_like=True):
     name: Annotated[str, msgspec.Meta(max_length=MACHINE_CHARS)] = ""  # of the host
     lost: Number = 0  # occurrences that expired before a full node had them
     version: Number = 0  # grows when another field than `member` changes
-    erases: bool = False  # it obeys orders to erase; a full node of an earlier release drops this field
+    erases: bool = False  # It obeys orders to erase. A proof that 0.2.0 stored may lack this field.
 
     def rank(self) -> tuple[float, int, int, str, bytes, bool]:
         """If a machine has two proofs, the higher rank wins."""

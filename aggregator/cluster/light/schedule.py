@@ -69,7 +69,7 @@ class CallSchedule:
             self._for_repeats = max(self._soon(now), self._began + self._shorten(self.repeat_pause))
 
     def set_repeat_pause(self, seconds: int) -> None:
-        """Take the value of a receipt. An older full node sends none, which is 0."""
+        """Take the value of a receipt. A receipt without one has the value 0."""
         self.repeat_pause = min(limit_pause(seconds), self._length)
 
     def on_call(self, now: float) -> None:

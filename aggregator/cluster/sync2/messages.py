@@ -1,7 +1,6 @@
 """The questions and answers of `sync/2`. Each is one MessagePack value, compressed.
 
-Here the state leaves out the proofs of machines. Light pages are part of totals, digests and lists only if the
-neighbour's hello has `takes_light`. To continue, pass an answer's `cursor` or `last` as the next `after`.
+Here the state leaves out the proofs of machines. To continue, pass an answer's `cursor` or `last` as the next `after`.
 """
 
 from typing import Annotated, NamedTuple
@@ -9,8 +8,9 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 from aggregator.cluster.compression import compress, decompress
+from aggregator.cluster.digest import Version
 from aggregator.cluster.light.proof import LightProof
-from aggregator.cluster.messages import BadAnswer, ListVersions, StateMessage, Version, VersionList
+from aggregator.cluster.messages import BadAnswer, StateMessage
 from aggregator.counts.page import Page, PageKey
 from aggregator.state import Decision
 from aggregator.state.shared import Place
@@ -89,6 +89,17 @@ class ListMachines(msgspec.Struct, frozen=True, tag="machines"):
 
 class MachineList(msgspec.Struct, frozen=True, tag="machine-list"):
     machines: Marks
+
+
+class ListVersions(msgspec.Struct, frozen=True, tag="versions", omit_defaults=True):
+    windows: list[int]
+    after: PageKey | None = None  # only pages behind this one, which is in the first of the windows
+
+
+class VersionList(msgspec.Struct, frozen=True, tag="version-list"):
+    """In the order of the windows in the question, then by key. After a full list, ask for the rest."""
+
+    versions: list[Version]
 
 
 class Fetch(msgspec.Struct, frozen=True, tag="fetch"):

@@ -100,6 +100,7 @@ class MemberList:
         last_presence = now - (elapsed - seen.received) if seen else absence.since if absence else 0.0
         last_seen = now if link else last_presence  # the network cuts a link that does not answer
         synced_at = self._sync.compared.get(peer) if link else None
+        refused_version = self._replica.peers.find_too_old(elapsed).get(peer, "")
         return PeerRow(
             peer=peer,
             machine=machine_name(self._replica.state, peer),
@@ -108,7 +109,7 @@ class MemberList:
             address=address,
             last_seen=rfc3339(last_seen) if last_seen else "",
             lag=None if synced_at is None else round(elapsed - synced_at, 1),
-            version=presence.version if presence else "",
+            version=refused_version or (presence.version if presence else ""),
             settled=bool(presence and presence.synced),
             candidate=sorted(presence.candidate) if presence else [],
             joined=rfc3339(member.joined) if member else "",
@@ -117,7 +118,7 @@ class MemberList:
             listens=listens,
             former=bool(absence and absence.former and not link),
             features=presence.features if presence else [],
-            outdated=bool(presence and find_missing(presence.features)),
+            outdated=bool(refused_version or (presence and find_missing(presence.features))),
         )
 
     def _leader_of(self, repository: str, obstacles: Sequence[Obstacle]) -> Leading:

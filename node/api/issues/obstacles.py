@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 ABSENT = ("left", "away")
 STARTING = ("unknown", Reason.NOT_SYNCED.name)  # these end by themselves
+TOO_OLD = Reason.OTHER_PROTOCOL.name
 
 
 def find_obstacles(cluster: "Cluster", configured: Container[str], elapsed: float) -> list[Obstacle]:
@@ -30,7 +31,7 @@ def find_obstacles(cluster: "Cluster", configured: Container[str], elapsed: floa
         for repository, cause in _read_causes(presence).items():
             causes.setdefault(repository, {})[peer] = cause
     served = {repository for repository, some in causes.items() if "" in some.values()}
-    for repository, peer, cause in _find_missing(cluster):
+    for repository, peer, cause in _find_missing(cluster, elapsed):
         if repository in configured or not served:  # otherwise the fleet has moved on
             causes.setdefault(repository, {}).setdefault(peer, cause)
     found: list[Obstacle] = []
@@ -51,7 +52,7 @@ def _read_causes(presence: Presence) -> Mapping[str, str]:
     return {name.lower(): cause for name, cause in {**causes, **presence.refused}.items()}
 
 
-def _find_missing(cluster: "Cluster") -> Iterable[tuple[str, str, str]]:
+def _find_missing(cluster: "Cluster", elapsed: float) -> Iterable[tuple[str, str, str]]:
     """Repository, peer id and cause, for the machines that could file and are absent or paused now."""
     seen = cluster.replica.peers.seen
     filers = [filer["peer"] for _, filer in cluster.replica.state.items(kinds.FILER)]
@@ -59,7 +60,11 @@ def _find_missing(cluster: "Cluster") -> Iterable[tuple[str, str, str]]:
         [*filers, *(peer for peer in seen if seen[peer].presence.candidate)]
     )
 
+    too_old = cluster.replica.peers.find_too_old(elapsed)
+
     def why_absent(peer: str) -> str:
+        if peer in too_old:
+            return TOO_OLD
         if peer not in seen and not cluster.attendance.has_listened():
             return "unknown"  # it may have returned while this node was down
         return "left" if absences[peer].state == "left" else "away"
@@ -82,7 +87,8 @@ def describe_obstacles(obstacles: Iterable[Obstacle]) -> list[Finding]:
     """One finding for each cause. A start and a pause are no problems."""
     by_cause: dict[str, list[Obstacle]] = {}
     for each in obstacles:
-        by_cause.setdefault(each.cause, []).append(each)
+        if each.cause != TOO_OLD:  # Such a machine has its own finding, and may still create issues.
+            by_cause.setdefault(each.cause, []).append(each)
     findings: list[Finding] = []
     for cause, some in by_cause.items():
         places = ", ".join(sorted({each.repository for each in some}))

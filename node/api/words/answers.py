@@ -53,6 +53,7 @@ OBSTACLES = {
     "paused": "they are paused on {}",
     "unknown": "this node has just started, and is looking for {}",
     Reason.NOT_SYNCED.name: "the node on {} has just started, and is catching up",
+    Reason.OTHER_PROTOCOL.name: "the node on {} is too old for this one, and must be upgraded",
 }
 NO_TURN = {
     **MACHINE_STATES,

@@ -52,6 +52,12 @@ def look(filed="", paused=False, listened=True, **presences):
         ),
         pytest.param({"filed": SHOP, "paused": True, "bob": IDLE}, "paused", False, id="paused"),
         pytest.param({"filed": SHOP, "bob": IDLE}, "", False, id="disabled"),
+        pytest.param(
+            {"filed": SHOP, "bob": replace(ABLE, version="0.28.0")},
+            "OTHER_PROTOCOL",
+            False,
+            id="too old",
+        ),
         pytest.param({"bob": REVOKED}, "BAD_CREDENTIALS", True, id="revoked"),
         pytest.param(
             {"bob": replace(REVOKED, candidate=[SHOP])}, "BAD_CREDENTIALS", True, id="tries again"

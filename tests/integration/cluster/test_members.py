@@ -306,3 +306,14 @@ async def test_node_without_a_fleet_is_its_own_leader(tmp_path: Path) -> None:
             assert (ran.code, "aggregator init" in ran.err) == (1, True)
         (led,) = (await ask(desk, leader, as_json=True)).json
     assert (led["repository"], led["leader"], led["runners"][0]["rank"]) == (SHOP, "alice", 0)
+
+
+def test_machine_that_is_too_old_is_outdated_and_does_not_count_as_offline() -> None:
+    situation = Situation()
+    situation.hear("bob", ago=100.0)
+    assert list(situation.cluster.attendance.offline()) == [PEERS["bob"]]
+    situation.hear("bob", version="0.28.0")
+    assert not situation.cluster.attendance.offline()
+    row = next(row for row in situation.members.peers() if row.peer == PEERS["bob"])
+    assert (row.version, row.outdated) == ("0.28.0", True)
+    assert situation.cluster.election.why_not(SHOP) is None

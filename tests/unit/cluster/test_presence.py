@@ -5,9 +5,20 @@ import pickle
 import msgspec
 import pytest
 
+from aggregator import __version__
 from aggregator.cluster.messages import Presence, decode
 from aggregator.cluster.outbox import Outbox
-from aggregator.cluster.presence import ABSENT, PULSE, SHORTEST, FirstSync, Peers, period, pulse_of
+from aggregator.cluster.presence import (
+    ABSENT,
+    PULSE,
+    SHORTEST,
+    TOO_OLD_MEMORY,
+    FirstSync,
+    Peers,
+    is_too_old,
+    period,
+    pulse_of,
+)
 
 
 def presence(at: float = 1.0, incarnation: str = "r", **changes: object) -> Presence:
@@ -117,3 +128,28 @@ def test_after_a_sleep_a_node_syncs_again_with_a_comparison_that_began_later() -
     assert not first_sync.is_done(woke + 1)
     first_sync.on_complete(woke + 1, woke + 2)
     assert first_sync.is_done(woke + 2)
+
+
+def test_only_a_release_before_the_oldest_one_is_too_old() -> None:
+    assert all(map(is_too_old, ["0.1.0", "0.9.0", "0.28.7"]))
+    assert not any(
+        map(is_too_old, [__version__, "0.29.0", "0.100.0", "1.0.0", "javascript", "9" * 9000])
+    )
+
+
+def test_node_that_is_too_old_is_never_there_and_is_reported_until_its_upgrade() -> None:
+    peers, current = Peers(), presence(2.0)
+    assert not peers.receive("bob", presence(version="0.28.0", notifies=True), 0.0)
+    assert (peers.here(0.0), peers.seen, peers.candidates("acme/app", 0.0)) == ({}, {}, [])
+    assert peers.find_too_old(0.0) == {"bob": "0.28.0"}
+    assert peers.receive("bob", current, 1.0)
+    assert (peers.find_too_old(1.0), peers.candidates("acme/app", 1.0)) == ({}, ["bob"])
+
+
+def test_node_that_is_too_old_is_no_longer_reported_after_its_goodbye_or_a_long_silence() -> None:
+    peers = Peers()
+    for peer in ("bob", "carol"):
+        peers.note_version(peer, "0.25.0", 0.0)
+    peers.receive("bob", presence(version="0.25.0", leaving=True), 1.0)
+    assert peers.find_too_old(TOO_OLD_MEMORY) == {"carol": "0.25.0"}
+    assert peers.find_too_old(TOO_OLD_MEMORY + 1) == {}

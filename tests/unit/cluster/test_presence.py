@@ -139,7 +139,7 @@ def test_only_a_release_before_the_oldest_one_is_too_old() -> None:
 
 def test_node_that_is_too_old_is_never_there_and_is_reported_until_its_upgrade() -> None:
     peers, current = Peers(), presence(2.0)
-    assert not peers.receive("bob", presence(version="0.28.0", notifies=True), 0.0)
+    assert not peers.receive("bob", presence(version="0.28.0"), 0.0)
     assert (peers.here(0.0), peers.seen, peers.candidates("acme/app", 0.0)) == ({}, {}, [])
     assert peers.find_too_old(0.0) == {"bob": "0.28.0"}
     assert peers.receive("bob", current, 1.0)

@@ -20,10 +20,11 @@ import msgspec
 
 from aggregator import limits
 from aggregator.counts import affected
-from aggregator.counts.day import DAY, Day
+from aggregator.counts.day import Day
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, MAX_USER, OTHERS
 from aggregator.state import Decision
+from aggregator.times import DAY
 
 NAMED = 20  # machines of a shared row
 MARKS = 8_192  # in one answer

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import OTHER, Total, combine
 from aggregator.steps import finish
+from aggregator.times import DAY
 
-DAY = 86_400  # seconds
 NAMES = 16  # releases that a row tells apart; as many environments
 SAMPLES = 8  # that a row names: the last ones
 

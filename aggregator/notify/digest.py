@@ -10,13 +10,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
 from typing import NamedTuple, TypeVar
 
-from aggregator.counts.day import DAY
 from aggregator.counts.facets import Facet, count_facets, guess_facets
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.trend import parts_of
 from aggregator.issues.knowledge import Knowledge
 from aggregator.steps import Slowly
-from aggregator.times import HOUR
+from aggregator.times import DAY, HOUR
 
 T = TypeVar("T")
 

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from aggregator.ci.logs.failures import Attempt, is_copy
 from aggregator.ci.runs import JOB_CHARS, STEM_CHARS, TAGS, Job, Run, short_hash
 from aggregator.state.ci import Position, Spot
+from aggregator.times import WEEK
 
-WEEK = 7 * 86_400  # seconds
 WHOLE_RUN = "*" * JOB_CHARS  # the key for jobs without room: they are green when a whole run is
 ANYWHERE = Spot("", "", "", is_task=False, timed_out=False)  # nothing was recorded
 

@@ -12,7 +12,6 @@ baseline, the bugs of a stopped commit count as known if the running commit had 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import ServiceFilter
 from aggregator.issues.knowledge import Knowledge, services_of
@@ -27,6 +26,7 @@ from aggregator.issues.life.release_order import (
 from aggregator.issues.life.versions import is_below, is_prerelease, normalize_version, read_version
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import ServiceRuns
+from aggregator.times import DAY
 
 RECENT = 7 * DAY  # An older release is never taken for rolled back.
 SHORT_LIVED = DAY  # A release whose errors lasted this long is never taken for rolled back.

@@ -6,7 +6,6 @@ services nor excluded occurrences apart, so the counts of such errors are read f
 
 from typing import NamedTuple
 
-from aggregator.counts.day import DAY
 from aggregator.counts.facets import Excluding, count_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.tally import OTHER, Tally, Total
@@ -15,6 +14,7 @@ from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.release_order import list_failed_releases
 from aggregator.issues.life.releases import UNNAMED, find_spans
 from aggregator.issues.rules.counting import without_excluded
+from aggregator.times import DAY
 
 FREQUENT = 10  # occurrences in the day before the last one
 

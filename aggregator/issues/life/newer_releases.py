@@ -9,7 +9,6 @@ import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache, partial
 
-from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.kinds.choice import find_kind
@@ -28,6 +27,7 @@ from aggregator.issues.text.newer_note import list_marks, mark_release, read_mar
 from aggregator.issues.text.rollback_note import has_rollback_note
 from aggregator.state import canonical
 from aggregator.state.lookups import runs_of
+from aggregator.times import DAY
 
 JOB_PAUSE = 8 * DAY  # A weekly job pauses for less than this.
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from aggregator.counts.day import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import UserRelease
 from aggregator.issues.knowledge import Knowledge
@@ -11,6 +10,7 @@ from aggregator.issues.life.versions import is_below, read_version
 from aggregator.state import SharedState
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import KEPT_RELEASES
+from aggregator.times import DAY
 
 STOPPED_AFTER = 2 * DAY  # A nightly job does not count as stopped between its runs.
 

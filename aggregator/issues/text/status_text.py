@@ -5,7 +5,6 @@ from collections.abc import Callable, Collection, Mapping
 from functools import partial
 
 from aggregator.counts.affected import estimate, users
-from aggregator.counts.day import DAY
 from aggregator.counts.tally import Total
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.life.releases import UNNAMED, Recurrence
@@ -24,6 +23,7 @@ from aggregator.text import (
     plural,
     word,
 )
+from aggregator.times import DAY
 
 
 def status_line(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:

@@ -33,10 +33,9 @@ from aggregator.state import joined
 from aggregator.state.ci import CiError
 from aggregator.state.closing import Closing
 from aggregator.steps import Slowly
-from aggregator.times import DAY
+from aggregator.times import DAY, WEEK
 
 QUIET, RETURNED, UNTOLD = "quiet", "returned", "untold"
-WEEK = 7 * DAY
 NEWS_AGE = 2 * WEEK  # a merge that is older when the fleet first looks at it gets no comment
 LONGEST = 90 * DAY  # that the fleet waits for an outcome
 CLOSING_DELAY = 60  # seconds after a merge in which GitHub closes its issue

@@ -9,8 +9,8 @@ import pytest
 from aggregator.client import spool
 from aggregator.client.deployment import run_file
 from aggregator.client.settings import Settings
-from aggregator.counts.day import DAY
 from aggregator.counts.tally import counted_name
+from aggregator.times import DAY
 from node.ingest import run_files
 from node.ingest.run_files import RunFiles
 from tests.integration.kit import FakeClock

@@ -7,7 +7,7 @@ from aggregator.ci.states.tracker import Examined, Found
 from aggregator.github.calls import Compute
 from aggregator.pulls.fix import Change, NoFix
 from aggregator.pulls.following.merges import GitCommit, ListPullCommits, ReadBlob, TreeFile, find_parent
-from aggregator.pulls.following.outcome import QUIET, RETURNED, WEEK, judge_runs
+from aggregator.pulls.following.outcome import QUIET, RETURNED, judge_runs
 from aggregator.pulls.reverts.breakage import find_causes
 from aggregator.pulls.reverts.undo import (
     BINARY,
@@ -20,6 +20,7 @@ from aggregator.pulls.reverts.undo import (
     sort_files,
 )
 from aggregator.state.ci import CiError, Occurrence, Position
+from aggregator.times import WEEK
 from node.tasks.perform import drive
 
 OLD, NEW, LATER = (TreeFile(FILE, each) for each in ("old", "new", "later"))

@@ -8,6 +8,7 @@ from aggregator.patterns.statement import Scope, Statement
 from aggregator.patterns.words import match_anywhere, match_whole
 from aggregator.rule import Rule
 from aggregator.state.patterns import Pattern, is_pattern
+from aggregator.state.rule_matching import tells_apart
 
 
 def find_value(pattern: Pattern, statement: Statement) -> str | None:
@@ -44,7 +45,7 @@ def rank(pattern: Pattern) -> tuple[bool, int, str]:
 
 def would_end_rule(rules: Iterable[Rule], statement: Statement, title: str) -> bool:
     """Whether a rule would no longer match an error, if that were counted under this title."""
-    return any(each.tells_apart(statement.service, statement.title, title) for each in rules)
+    return any(tells_apart(each, statement.service, statement.title, title) for each in rules)
 
 
 class PatternBook:

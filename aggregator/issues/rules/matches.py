@@ -9,6 +9,7 @@ from aggregator.issues.rules.counting import facets_of
 from aggregator.rule import Rule
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of
+from aggregator.state.rule_matching import rule_matches
 from aggregator.steps import Slowly
 
 READS = 5_000  # errors whose sums are read from disk
@@ -43,7 +44,7 @@ def _guess_titles(rule: Rule, error: ErrorSummary) -> list[str] | None:
     is_open = False
     for kind in error.recent:
         facets = guess_facets(error, kind)
-        titles = [each.title for each in facets or () if rule.matches(each)]
+        titles = [each.title for each in facets or () if rule_matches(rule, each)]
         if facets and len(titles) == len(facets):
             return titles
         is_open = is_open or not facets or bool(titles)

@@ -14,6 +14,7 @@ from aggregator.counts.tally import counted_name
 from aggregator.issues.creating.consent import FIX_LABEL, is_agent_or_app, is_fix_label, may_assign
 from aggregator.redact import redact_text
 from aggregator.rule import CONDITION_CHARS, NAME_CHARS, NAMES, Rule
+from aggregator.state.rule_matching import rule_matches
 
 RULE_BYTES = 3_900  # other nodes refuse a decision of more than 4 KiB
 PLACEHOLDERS = ("{environment}", "{severity}", "{priority}")
@@ -78,7 +79,7 @@ def _read_counted(option: str, typed: str) -> str:
 
 def _read_severity(typed: str) -> str:
     rule = Rule(severity=_read_text("--severity", typed, NAME_CHARS).lower())
-    if not any(rule.matches(Facet("", "", level, "")) for level in range(len(limits.SEVERITIES))):
+    if not any(rule_matches(rule, Facet("", "", level, "")) for level in range(len(limits.SEVERITIES))):
         raise BadRule(f"--severity {rule.severity}: expected one of {', '.join(limits.SEVERITIES)}")
     return rule.severity
 

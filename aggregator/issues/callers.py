@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from aggregator.counts.tally import ServiceFilter
-from aggregator.issues.knowledge import Knowledge, brief_of
+from aggregator.knowledge.totals import Knowledge, brief_of
 from aggregator.state import SharedState, joined
 from aggregator.state.lookups import callers_of, find_head, joined_patterns, list_names
 from aggregator.steps import Slowly

@@ -17,7 +17,6 @@ from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
 from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds.choice import kind_of
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.closings import is_duplicate
 from aggregator.issues.life.duplicates import renew_marks
 from aggregator.issues.life.filed import Filed
@@ -30,6 +29,7 @@ from aggregator.issues.listing import IssueList, Work, close_duplicates, with_nu
 from aggregator.issues.patterns.pattern_issue import release_declined, reopen_oldest, show_patterns
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.text.late_trace import add_traces
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 from aggregator.times import DAY

@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeVar
 from aggregator.counts.facets import Facet, count_facets, guess_facets
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.trend import parts_of
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.steps import Slowly
 from aggregator.times import DAY, HOUR
 

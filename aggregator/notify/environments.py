@@ -16,7 +16,7 @@ from aggregator.counts.facets import Excluding, Facet, count_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import OTHER
-from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_of
+from aggregator.knowledge.totals import Knowledge, possible_facets, signatures_of
 from aggregator.notify.new_errors import FRESH, CauseLimit, find_outage
 from aggregator.schedules.entries import is_job
 from aggregator.state import canonical

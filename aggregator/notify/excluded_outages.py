@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.facets import Facet, count_facets
-from aggregator.issues.due.periods import TOGETHER
-from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_of
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.outages.finding import FEWEST, QUIET
+from aggregator.knowledge.periods import TOGETHER
+from aggregator.knowledge.totals import Knowledge, possible_facets, signatures_of
 from aggregator.notify.events import FIRST, SERVICES, Event, harmless, with_facets
 from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, kinds

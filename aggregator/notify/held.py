@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from aggregator.issues.due.verdict import find_hold
-from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.life.endings import last_seen
+from aggregator.knowledge.totals import Knowledge, Policy, signatures_of
 from aggregator.steps import Slowly
 
 MOST = 1_000  # errors that wait; further held errors are not announced when they are released

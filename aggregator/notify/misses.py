@@ -5,7 +5,7 @@ from collections.abc import Container
 from msgspec.structs import replace
 
 from aggregator.issues.due.verdict import judge
-from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.notify.events import FILED, FIRST, REGRESSION, Event, describe, harmless
 from aggregator.reason import Reason
 from aggregator.state.jobs import ScheduledJob

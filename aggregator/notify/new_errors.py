@@ -4,11 +4,11 @@ from collections.abc import Callable, Collection, Iterable
 
 from aggregator.counts.facets import Facet
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due.periods import TOGETHER
-from aggregator.issues.first_seen import find_first_seen
-from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_of
 from aggregator.issues.outages.finding import FEWEST
 from aggregator.issues.rules.counting import facets_of
+from aggregator.knowledge.first_seen import find_first_seen
+from aggregator.knowledge.periods import TOGETHER
+from aggregator.knowledge.totals import Knowledge, possible_facets, signatures_of
 from aggregator.schedules.entries import is_job
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import find_link, has_callers, rules_of

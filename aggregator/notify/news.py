@@ -7,10 +7,14 @@ return that was announced. So it does not matter which node sees it first, or ho
 from collections.abc import Container, Iterator
 from typing import NamedTuple
 
-from aggregator.issues.due.periods import TOGETHER
 from aggregator.issues.due.verdict import Verdict, find_hold, judge
 from aggregator.issues.kinds.choice import find_kind
-from aggregator.issues.knowledge import (
+from aggregator.issues.life.filed import find_closing
+from aggregator.issues.life.moves import select_former
+from aggregator.issues.life.returns import ending_of, judge_progress, select_returning
+from aggregator.issues.triage.lookups import find_log, find_resolution
+from aggregator.knowledge.periods import TOGETHER
+from aggregator.knowledge.totals import (
     Knowledge,
     Policy,
     filed_number,
@@ -18,10 +22,6 @@ from aggregator.issues.knowledge import (
     known_total,
     services_of,
 )
-from aggregator.issues.life.filed import find_closing
-from aggregator.issues.life.moves import select_former
-from aggregator.issues.life.returns import ending_of, judge_progress, select_returning
-from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.notify.environments import Arrival
 from aggregator.notify.events import FIRST, REGRESSION, SERVICES, Event, harmless
 from aggregator.notify.misses import SILENCED, choose_kind

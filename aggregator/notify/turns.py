@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from aggregator.counts.facets import guess_facets
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly
 

@@ -4,10 +4,10 @@ from typing import NamedTuple
 
 from aggregator.counts.trend import Part
 from aggregator.issues.callers import name_callers, sort_by_caller
-from aggregator.issues.first_seen import FirstSeen, date_groups
-from aggregator.issues.knowledge import Knowledge, Policy, find_closing
-from aggregator.issues.life.baseline import Baseline
-from aggregator.issues.life.release_order import Release
+from aggregator.knowledge.deploys.baseline import Baseline
+from aggregator.knowledge.deploys.release_order import Release
+from aggregator.knowledge.first_seen import FirstSeen, date_groups
+from aggregator.knowledge.totals import Knowledge, Policy, find_closing
 from aggregator.releases.counting import Counted, Origin, ReleaseCounter, list_releases
 from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import kinds

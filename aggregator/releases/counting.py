@@ -6,9 +6,9 @@ from typing import NamedTuple
 from aggregator.counts.facets import count_facets
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import Part, Scope, parts_of
-from aggregator.issues.knowledge import Knowledge, signatures_of
-from aggregator.issues.life.baseline import Baseline
-from aggregator.issues.life.releases import UNNAMED
+from aggregator.knowledge.deploys.baseline import Baseline
+from aggregator.knowledge.deploys.releases import UNNAMED
+from aggregator.knowledge.totals import Knowledge, signatures_of
 from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly
 

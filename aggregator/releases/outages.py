@@ -18,11 +18,11 @@ from typing import NamedTuple
 
 from aggregator.counts.sums import Sum
 from aggregator.counts.trend import Part
-from aggregator.issues.due.periods import TOGETHER, overlaps_outage
-from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.life.baseline import Baseline
-from aggregator.issues.life.release_order import Release
 from aggregator.issues.outages.finding import FEWEST, find_beginning
+from aggregator.knowledge.deploys.baseline import Baseline
+from aggregator.knowledge.deploys.release_order import Release
+from aggregator.knowledge.periods import TOGETHER, overlaps_outage
+from aggregator.knowledge.totals import Knowledge
 from aggregator.releases.counting import ReleaseCounter, count_by_release
 from aggregator.signature.cause import is_external
 from aggregator.state import canonical, kinds

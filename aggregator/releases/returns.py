@@ -11,14 +11,14 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from aggregator.counts.tally import OTHER, Tally
-from aggregator.issues.knowledge import Knowledge, find_closing, signatures_of
-from aggregator.issues.life.baseline import Baseline
 from aggregator.issues.life.endings import Progress
-from aggregator.issues.life.release_order import Release, ReleaseOrder, order_releases
-from aggregator.issues.life.releases import Span, find_spans
-from aggregator.issues.life.running import FirstStarts, find_earlier_commits, list_first_starts
-from aggregator.issues.life.versions import find_lower_releases
 from aggregator.issues.triage.lookups import find_log, find_resolution
+from aggregator.knowledge.deploys.baseline import Baseline
+from aggregator.knowledge.deploys.release_order import Release, ReleaseOrder, order_releases
+from aggregator.knowledge.deploys.releases import Span, find_spans
+from aggregator.knowledge.deploys.running import FirstStarts, find_earlier_commits, list_first_starts
+from aggregator.knowledge.deploys.versions import find_lower_releases
+from aggregator.knowledge.totals import Knowledge, find_closing, signatures_of
 from aggregator.reason import Reason
 from aggregator.state import SharedState, joined, kinds
 from aggregator.state.returns import KEPT_RETURNS, ReleaseReturn

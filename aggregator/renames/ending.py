@@ -10,7 +10,7 @@ from itertools import product
 
 from msgspec.structs import replace
 
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.renames.error_releases import ReleaseKey, find_releases
 from aggregator.renames.linking import list_repositories
 from aggregator.state import Decision, SharedState, joined, kinds

@@ -4,7 +4,7 @@ from aggregator.counts.release_names import read_release
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import parts_of
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 
 ReleaseKey = tuple[str, str]  # the service, and the key of the release's name
 

@@ -14,7 +14,7 @@ start, a renamed error also waits until that node has heard its fleet.
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.renames.call_paths import CallPath, is_aligned
 from aggregator.renames.ending import end_link
 from aggregator.renames.error_releases import ReleaseKey, find_releases, name_first_release

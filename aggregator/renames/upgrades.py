@@ -19,8 +19,8 @@ from math import inf
 from msgspec.structs import replace
 
 from aggregator import __version__
-from aggregator.issues.first_seen import find_first_seen
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.first_seen import find_first_seen
+from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.records.stamp import read_version
 from aggregator.renames.ending import end_link

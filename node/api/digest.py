@@ -11,11 +11,11 @@ from aggregator.counts.catalog import chunks
 from aggregator.counts.facets import Facet
 from aggregator.counts.tally import OTHER
 from aggregator.counts.writer import CRITICAL
-from aggregator.issues.first_seen import find_first_seen
-from aggregator.issues.knowledge import has_only_extension_errors, known_outline, signatures_of
-from aggregator.issues.life.deployments import Deployments, RunState
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.triage.lookups import find_log
+from aggregator.knowledge.deploys.deployments import Deployments, RunState
+from aggregator.knowledge.first_seen import find_first_seen
+from aggregator.knowledge.totals import has_only_extension_errors, known_outline, signatures_of
 from aggregator.notify.digest import (
     FREQUENT,
     Activity,

@@ -2,7 +2,7 @@
 
 import trio
 
-from aggregator.issues.knowledge import known_total
+from aggregator.knowledge.totals import known_total
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.pulls.causes.report import list_groups, make_report, proven_causes
 from aggregator.pulls.comments.approval import approve_error, why_waiting

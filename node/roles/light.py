@@ -9,7 +9,7 @@ from typing import NamedTuple
 import structlog
 import trio
 
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.state import Decision, SharedState, kinds
 from aggregator.state.runs import LOOK_SECONDS, ListPrograms
 from node.api.light_state import LightState

@@ -11,7 +11,7 @@ import structlog
 from aggregator.callers.correcting import correct_caller
 from aggregator.callers.joining import join_callers
 from aggregator.callers.mistakes import MistakeIndex, read_mistake
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.cause import is_external
 from aggregator.signature.s1 import VERSION, Description

@@ -9,9 +9,9 @@ import structlog
 import trio
 
 from aggregator.github.failures import Failure
-from aggregator.issues.knowledge import Knowledge, covering_outage, find_issue
 from aggregator.issues.life.changes import LastLook
 from aggregator.issues.life.filed import is_closed
+from aggregator.knowledge.totals import Knowledge, covering_outage, find_issue
 from aggregator.state import canonical
 from aggregator.steps import Slowly
 from node.clock import run_in_slices

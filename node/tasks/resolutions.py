@@ -6,11 +6,11 @@ import structlog
 import trio
 
 from aggregator.github.failures import Failure
-from aggregator.issues.knowledge import Knowledge, filed_number
 from aggregator.issues.life.closings import Case
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.resolve import find_waiting, obey_order
+from aggregator.knowledge.totals import Knowledge, filed_number
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, kinds
 from aggregator.state.shared import Entry

@@ -9,7 +9,7 @@ from itertools import chain
 import structlog
 
 from aggregator.counts.catalog import chunks
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.records.stamp import read_stamp
 from aggregator.renames.upgrades import correct_links, link_new_names, list_doubtful_names, shows_upgrade

@@ -13,8 +13,8 @@ import requests
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome
+from aggregator.knowledge.totals import Knowledge
 from aggregator.notify import FILED, News, filing_event, notification
 from aggregator.reason import Reason
 from aggregator.state import SharedState

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.pulls.fix import Change, Checked
 from aggregator.pulls.proposing.restraint import records
 from aggregator.records.record import ErrorRecord

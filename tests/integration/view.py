@@ -15,8 +15,8 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Origin, Page, PageKey, write_body
 from aggregator.counts.tally import Tally
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome
+from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.commands import Commands

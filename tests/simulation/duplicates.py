@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from aggregator.github.markers import read_issue_marker
-from aggregator.issues.knowledge import filed_number
+from aggregator.knowledge.totals import filed_number
 from aggregator.state import canonical
 from tests.simulation.checks import KEY
 from tests.unit.factories import name

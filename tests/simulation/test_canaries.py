@@ -4,7 +4,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from aggregator.issues.life.deployments import Deployment, RunState
+from aggregator.knowledge.deploys.deployments import Deployment, RunState
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import Program
 from node.roles.light import _report_programs

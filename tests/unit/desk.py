@@ -27,11 +27,11 @@ from aggregator.github.calls import (
 )
 from aggregator.github.failures import Failure, NotSent, Unsure
 from aggregator.issues.due.schedule import Schedule, next_run, unsettled
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.outages.finding import Outages
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.task import FilingSettings, Outcome, RetryState
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import (

@@ -24,10 +24,10 @@ from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.phased import PhasedIssue
 from aggregator.issues.kinds.view import WorkView
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import heading
+from aggregator.knowledge.totals import Knowledge
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign

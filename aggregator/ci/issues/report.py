@@ -20,12 +20,12 @@ from aggregator.counts.ledger import Ledger
 from aggregator.github.calls import Issue, ListIssues, ReadClaim, ReadIssue, Steps, ask, try_ask
 from aggregator.github.failures import NotSent, Unsure
 from aggregator.issues.creating.create import find_or_create
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.update import SOON, update_issue
 from aggregator.issues.listing import IssueList, Work, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.text.content import Bundle
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
-from aggregator.issues.due.periods import JOB_LOOKBACK
-from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.knowledge.periods import JOB_LOOKBACK
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.schedules.plans import has_fewer_runs
 from aggregator.state import Decision, SharedState, kinds
 from aggregator.state.jobs import ScheduledJob

@@ -28,9 +28,9 @@ from aggregator.issues.due.rare_jobs import find_candidate_groups
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.faults.machines import with_held_errors
 from aggregator.issues.kinds.choice import find_kind, kind_of
-from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.issues.text.content import Bundle, bundle, sketch
+from aggregator.knowledge.totals import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.reason import Reason
 from aggregator.state import (
     Decision,

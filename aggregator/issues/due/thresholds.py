@@ -14,7 +14,7 @@ from aggregator.counts.facets import Excluding, Facet
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.issues.due.rare_jobs import is_from_rare_job
-from aggregator.issues.knowledge import Knowledge, Policy, brief_of, possible_facets
+from aggregator.knowledge.totals import Knowledge, Policy, brief_of, possible_facets
 from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly
 

@@ -5,9 +5,9 @@ from collections.abc import Callable
 from aggregator.issues.due.allowance import CRITICAL
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import Verdict, judge
-from aggregator.issues.knowledge import Knowledge, Policy, known_brief
 from aggregator.issues.life.returns import judge_progress
 from aggregator.issues.rules.counting import counted_in
+from aggregator.knowledge.totals import Knowledge, Policy, known_brief
 from aggregator.reason import Reason
 from aggregator.state import canonical
 from aggregator.state.outages import outage_of

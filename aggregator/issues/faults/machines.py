@@ -9,7 +9,7 @@ from aggregator.counts.sums import machine_id
 from aggregator.issues.bundles import Bundle, Related
 from aggregator.issues.due.verdict import find_hold
 from aggregator.issues.faults.holds import BEFORE
-from aggregator.issues.knowledge import Knowledge, Policy, known_outline, signatures_of
+from aggregator.knowledge.totals import Knowledge, Policy, known_outline, signatures_of
 from aggregator.machines.faults import sign_fault
 from aggregator.machines.wordings import FaultKind
 from aggregator.state import canonical, machine_name

@@ -7,22 +7,9 @@ from msgspec.structs import replace
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github.calls import Issue, ReadSample, Steps, ask
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.due.periods import total_after
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.kinds.interface import IssueKind, IssuePlan, Subject
 from aggregator.issues.kinds.view import WorkView
-from aggregator.issues.knowledge import (
-    Knowledge,
-    Policy,
-    brief_of,
-    count_by_window,
-    filed_number,
-    first_release,
-    has_only_extension_errors,
-    services_of,
-    signatures_of,
-)
-from aggregator.issues.life.baseline import find_release_before
 from aggregator.issues.life.endings import (
     Ending,
     Evidence,
@@ -40,12 +27,25 @@ from aggregator.issues.life.recurrence import (
     why_closed,
 )
 from aggregator.issues.life.regression import explain_return
-from aggregator.issues.life.releases import Span, find_spans
-from aggregator.issues.life.running import list_first_starts
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import heading, render
 from aggregator.issues.text.related import related_to
+from aggregator.knowledge.deploys.baseline import find_release_before
+from aggregator.knowledge.deploys.releases import Span, find_spans
+from aggregator.knowledge.deploys.running import list_first_starts
+from aggregator.knowledge.periods import total_after
+from aggregator.knowledge.totals import (
+    Knowledge,
+    Policy,
+    brief_of,
+    count_by_window,
+    filed_number,
+    first_release,
+    has_only_extension_errors,
+    services_of,
+    signatures_of,
+)
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, generation_of, joined, kinds

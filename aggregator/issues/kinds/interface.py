@@ -6,9 +6,9 @@ from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.view import WorkView
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.endings import Ending, Evidence, Progress
 from aggregator.issues.task import FilingSettings
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state.closing import Closing

@@ -11,9 +11,9 @@ from aggregator.issues.due.thresholds import Threshold
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
 from aggregator.issues.kinds.phased import PhasedIssue
 from aggregator.issues.kinds.view import WorkView
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import job_text
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.schedules.misses import total_of_miss

@@ -7,7 +7,11 @@ from aggregator.github.calls import Steps
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import Subject
-from aggregator.issues.knowledge import (
+from aggregator.issues.life.endings import Evidence
+from aggregator.issues.outages.outage_text import LISTED
+from aggregator.issues.rules.counting import without_excluded
+from aggregator.issues.text.paths import read_paths
+from aggregator.knowledge.totals import (
     Knowledge,
     Policy,
     completed_at,
@@ -16,10 +20,6 @@ from aggregator.issues.knowledge import (
     known_total,
     total_of_member,
 )
-from aggregator.issues.life.endings import Evidence
-from aggregator.issues.outages.outage_text import LISTED
-from aggregator.issues.rules.counting import without_excluded
-from aggregator.issues.text.paths import read_paths
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.cause import find_cause, is_external

@@ -4,9 +4,9 @@ from typing import Protocol
 
 from aggregator.github.calls import Issue
 from aggregator.issues.life.endings import Progress
-from aggregator.issues.life.releases import Span
-from aggregator.issues.life.running import FirstStarts
 from aggregator.issues.task import FilingSettings, FilingTask
+from aggregator.knowledge.deploys.releases import Span
+from aggregator.knowledge.deploys.running import FirstStarts
 from aggregator.state import SharedState
 from aggregator.state.closing import Closing
 

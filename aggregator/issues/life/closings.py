@@ -29,12 +29,12 @@ from aggregator.github.calls import (
 )
 from aggregator.issues.life.duplicate_comments import find_stated_original, read_discussion
 from aggregator.issues.life.filed import Filed
-from aggregator.issues.life.releases import count_before, failed_before
 from aggregator.issues.life.returns import Progress, find_progress
 from aggregator.issues.life.stale import stale_labels
 from aggregator.issues.listing import Work, event_of, has_comment, read_own_issue
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.lookups import describe_closing, find_log
+from aggregator.knowledge.deploys.releases import count_before, failed_before
 from aggregator.reason import Reason
 from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning

@@ -7,8 +7,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import UserRelease
-from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.life.releases import (
+from aggregator.knowledge.deploys.releases import (
     ROLLOUT,
     Span,
     failed_before,
@@ -17,8 +16,9 @@ from aggregator.issues.life.releases import (
     has_unseen_release,
     is_after,
 )
-from aggregator.issues.life.running import FirstStarts, find_earlier_commits
-from aggregator.issues.life.versions import find_lower_releases
+from aggregator.knowledge.deploys.running import FirstStarts, find_earlier_commits
+from aggregator.knowledge.deploys.versions import find_lower_releases
+from aggregator.knowledge.totals import Knowledge
 from aggregator.reason import Reason
 from aggregator.state.closing import Closing
 from aggregator.state.triage import Resolution

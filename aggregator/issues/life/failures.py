@@ -9,11 +9,11 @@ from typing import NamedTuple
 from aggregator.counts.facets import Excluding, count_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.tally import OTHER, Tally, Total
-from aggregator.issues.knowledge import possible_facets, signatures_of
 from aggregator.issues.life.filed import Filed
-from aggregator.issues.life.release_order import list_failed_releases
-from aggregator.issues.life.releases import UNNAMED, find_spans
 from aggregator.issues.rules.counting import without_excluded
+from aggregator.knowledge.deploys.release_order import list_failed_releases
+from aggregator.knowledge.deploys.releases import UNNAMED, find_spans
+from aggregator.knowledge.totals import possible_facets, signatures_of
 from aggregator.times import DAY
 
 FREQUENT = 10  # occurrences in the day before the last one

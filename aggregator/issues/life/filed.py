@@ -12,7 +12,13 @@ from msgspec.structs import replace
 from aggregator.counts.tally import Total
 from aggregator.github.calls import Issue
 from aggregator.github.markers import has_marker
-from aggregator.issues.knowledge import (
+from aggregator.issues.rules.counting import counted_in
+from aggregator.issues.task import OWN_LABEL
+from aggregator.issues.text.content import Bundle, bundle
+from aggregator.knowledge.deploys.baseline import find_baseline
+from aggregator.knowledge.deploys.releases import Span, find_spans
+from aggregator.knowledge.deploys.running import FirstStarts, list_first_starts
+from aggregator.knowledge.totals import (
     Knowledge,
     Policy,
     all_totals,
@@ -22,12 +28,6 @@ from aggregator.issues.knowledge import (
     services_of,
     signatures_of,
 )
-from aggregator.issues.life.baseline import find_baseline
-from aggregator.issues.life.releases import Span, find_spans
-from aggregator.issues.life.running import FirstStarts, list_first_starts
-from aggregator.issues.rules.counting import counted_in
-from aggregator.issues.task import OWN_LABEL
-from aggregator.issues.text.content import Bundle, bundle
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.duplicates import DuplicateMark

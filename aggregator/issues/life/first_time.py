@@ -1,9 +1,9 @@
 """Shares the first time that an issue records, if the fleet's counts do not reach back that far."""
 
 from aggregator.github.calls import Issue, Steps, save_decision
-from aggregator.issues.first_seen import MARGIN, find_first_seen
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.text.issue_status import read_status
+from aggregator.knowledge.first_seen import MARGIN, find_first_seen
 from aggregator.state import kinds
 from aggregator.state.outages import is_outage
 

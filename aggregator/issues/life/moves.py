@@ -7,7 +7,7 @@ The fleet may not notice later changes to the former issue, so undoing a decline
 
 from collections.abc import Iterable
 
-from aggregator.issues.knowledge import Knowledge, Policy, filed_number, services_of
+from aggregator.knowledge.totals import Knowledge, Policy, filed_number, services_of
 from aggregator.state import joined
 
 

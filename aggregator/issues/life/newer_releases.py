@@ -12,19 +12,19 @@ from functools import cache, partial
 from aggregator.counts.release_names import read_release
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.kinds.choice import find_kind
-from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.life.deployments import Deployment, Deployments
 from aggregator.issues.life.failures import Failures, Places
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.notes import edit_notes
-from aggregator.issues.life.release_order import order_releases
 from aggregator.issues.life.review import may_edit
 from aggregator.issues.life.rollbacks import SILENCE
-from aggregator.issues.life.running import STOPPED_AFTER
-from aggregator.issues.life.versions import is_below
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.newer_note import list_marks, mark_release, read_marks, with_newer_note
 from aggregator.issues.text.rollback_note import has_rollback_note
+from aggregator.knowledge.deploys.deployments import Deployment, Deployments
+from aggregator.knowledge.deploys.release_order import order_releases
+from aggregator.knowledge.deploys.running import STOPPED_AFTER
+from aggregator.knowledge.deploys.versions import is_below
+from aggregator.knowledge.totals import Knowledge
 from aggregator.state import canonical
 from aggregator.state.lookups import runs_of
 from aggregator.times import DAY

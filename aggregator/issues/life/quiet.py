@@ -38,12 +38,10 @@ from aggregator.github.failures import Failure
 from aggregator.github.markers import is_own_comment
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
-from aggregator.issues.knowledge import signatures_of
 from aggregator.issues.life.closings import Case, is_app
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.review import draw, may_edit, review_issue
-from aggregator.issues.life.running import find_stopped_services
 from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.life.turns import change_issue
 from aggregator.issues.listing import comment_once
@@ -52,6 +50,8 @@ from aggregator.issues.text.issue_status import IssueStatus, read_status
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.quiet_text import describe_quiet_closing, with_quiet_line
 from aggregator.issues.triage.lookups import find_log, find_own_labels, find_recorded_provenance
+from aggregator.knowledge.deploys.running import find_stopped_services
+from aggregator.knowledge.totals import signatures_of
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import rules_of

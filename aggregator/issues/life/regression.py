@@ -15,8 +15,8 @@ from aggregator.issues.faults.fault_text import describe_new_evidence, is_about_
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.recurrence import is_regression, spans_of
-from aggregator.issues.life.releases import Span, count_since, is_after
 from aggregator.issues.text.provenance_text import describe_changes, link_line
+from aggregator.knowledge.deploys.releases import Span, count_since, is_after
 from aggregator.records.record import ErrorRecord
 from aggregator.state.closing import Closing
 from aggregator.state.provenance import Provenance

@@ -10,7 +10,6 @@ from hashlib import blake2b
 
 from aggregator.github.calls import EditIssue, Issue, ReadIssue, Steps, ask, save_decision, try_ask
 from aggregator.github.failures import Failure
-from aggregator.issues.knowledge import filed_number
 from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
 from aggregator.issues.life.duplicates import mark_issue
 from aggregator.issues.life.filed import Filed, FiledIssue
@@ -19,6 +18,7 @@ from aggregator.issues.listing import read_own_issue
 from aggregator.issues.task import FilingSettings, RetryState
 from aggregator.issues.text.mute_note import shows_mute, with_mute
 from aggregator.issues.triage.lookups import find_assignees
+from aggregator.knowledge.totals import filed_number
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.triage import Assigned

@@ -25,14 +25,14 @@ from functools import cache
 from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
-from aggregator.issues.due.periods import TOGETHER, total_after
 from aggregator.issues.due.thresholds import find_thresholds, find_usual_threshold
 from aggregator.issues.due.verdict import find_hold, judge
 from aggregator.issues.kinds.choice import find_kind
-from aggregator.issues.knowledge import Knowledge, Policy, completed_at, services_of, signatures_of
 from aggregator.issues.life.endings import last_seen
-from aggregator.issues.life.releases import find_spans
 from aggregator.issues.rules.counting import without_excluded
+from aggregator.knowledge.deploys.releases import find_spans
+from aggregator.knowledge.periods import TOGETHER, total_after
+from aggregator.knowledge.totals import Knowledge, Policy, completed_at, services_of, signatures_of
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of, kinds
 from aggregator.state.cover import Cover

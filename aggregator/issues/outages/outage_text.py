@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.knowledge import Member
+from aggregator.knowledge.totals import Member
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause

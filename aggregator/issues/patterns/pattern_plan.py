@@ -6,8 +6,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.triage.orders import merge_groups
+from aggregator.knowledge.totals import Knowledge
 from aggregator.patterns.book import find_value
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.learning import choose_values, name_text

@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from aggregator.counts.facets import count_facets, guess_facets
 from aggregator.counts.summary import ErrorSummary
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.rules.counting import facets_of
+from aggregator.knowledge.totals import Knowledge
 from aggregator.rule import Rule
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of

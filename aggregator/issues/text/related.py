@@ -7,7 +7,7 @@ from aggregator.counts.sums import Sum
 from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.tally import total as add_up
 from aggregator.issues.bundles import Related
-from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of
+from aggregator.knowledge.totals import Knowledge, filed_number, signatures_of
 from aggregator.state import joined
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly

@@ -7,13 +7,13 @@ from functools import partial
 from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import Total
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.life.releases import UNNAMED, Recurrence
 from aggregator.issues.text.issue_status import (
     NAMES,
     IssueStatus,
     hide_status,
 )
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release
+from aggregator.knowledge.deploys.releases import UNNAMED, Recurrence
 from aggregator.redact import redact_public
 from aggregator.text import (
     count_machines,

@@ -10,8 +10,8 @@ from typing import cast
 from msgspec.structs import replace
 
 from aggregator.issues.life.filed import Filed
-from aggregator.issues.life.releases import RECORDED, failed_before
 from aggregator.issues.triage.orders import merge_groups, mute_groups, mute_names
+from aggregator.knowledge.deploys.releases import RECORDED, failed_before
 from aggregator.state import SharedState, canonical, kinds, merge_subject
 from aggregator.state.closing import Closing
 from aggregator.state.declaration import Change

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.erasures import EVERYTHING, scope_of_error, scope_of_service

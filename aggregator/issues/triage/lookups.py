@@ -6,7 +6,7 @@ An entry stays under the name that the group had then. A merge may change that n
 from collections.abc import Iterator
 from typing import TypeVar
 
-from aggregator.issues.knowledge import filed_number
+from aggregator.knowledge.totals import filed_number
 from aggregator.state import FactKey, SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.declaration import Declared

@@ -15,7 +15,6 @@ from aggregator.github.calls import Issue, ReadIssue, Steps, ask, save_decision
 from aggregator.github.failures import Rejected
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
-from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of
 from aggregator.issues.life.closings import (
     ORDER_MARK,
     Case,
@@ -28,13 +27,14 @@ from aggregator.issues.life.closings import (
     save_log,
 )
 from aggregator.issues.life.duplicates import mark_issue
-from aggregator.issues.life.releases import find_spans
 from aggregator.issues.life.returns import Progress, last_seen
 from aggregator.issues.life.turns import change_issue
 from aggregator.issues.listing import comment_once, read_own_issue
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.text.issue_status import with_line
 from aggregator.issues.triage.lookups import find_log, find_resolution
+from aggregator.knowledge.deploys.releases import find_spans
+from aggregator.knowledge.totals import Knowledge, filed_number, signatures_of
 from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.lookups import rules_of

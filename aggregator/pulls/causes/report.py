@@ -7,8 +7,8 @@ from statistics import median
 from msgspec.structs import replace
 
 from aggregator.github.calls import SaveDecision
-from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
-from aggregator.issues.life.releases import find_spans
+from aggregator.knowledge.deploys.releases import find_spans
+from aggregator.knowledge.totals import Knowledge, all_totals, signatures_of
 from aggregator.output.categories import Category
 from aggregator.pulls.causes.classify import Model, classify
 from aggregator.pulls.causes.figures import CauseRow, FixerRow, FixReport

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from aggregator.ci.states.shared import find_error
 from aggregator.github.calls import Call, Issue, ReadHead, ReadIssue, Steps, ask, try_ask
-from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings
+from aggregator.knowledge.totals import filed_number
 from aggregator.pulls.calls import Pulls, ReadPull
 from aggregator.pulls.causes.report import find_merged
 from aggregator.pulls.comments.requests import read_request

@@ -19,12 +19,12 @@ from aggregator.github.calls import Steps
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject
-from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.life.endings import Ending, Evidence, judge_return, last_seen
 from aggregator.issues.life.filed import find_closing
-from aggregator.issues.life.releases import failed_before
 from aggregator.issues.life.returns import select_returning
 from aggregator.issues.task import FilingSettings
+from aggregator.knowledge.deploys.releases import failed_before
+from aggregator.knowledge.totals import Knowledge, Policy, signatures_of
 from aggregator.pulls.causes.report import MERGED
 from aggregator.pulls.comments.requests import PREFIX
 from aggregator.pulls.following.merges import Merge

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.issues.knowledge import Knowledge, Policy, known_brief, services_of
 from aggregator.issues.task import DraftLimits, FilingTask
 from aggregator.issues.text.content import bundle
+from aggregator.knowledge.totals import Knowledge, Policy, known_brief, services_of
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.comments.requests import bundle_of, issue_of, read_request, requested_groups
 from aggregator.pulls.proposing import copilot, restraint

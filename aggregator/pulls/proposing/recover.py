@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from aggregator.issues.knowledge import filed_number
+from aggregator.knowledge.totals import filed_number
 from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
 from aggregator.pulls.comments.requests import read_request
 from aggregator.pulls.following.follow import resume

@@ -6,7 +6,7 @@ from collections import Counter
 from aggregator import limits
 from aggregator.counts.tally import Total
 from aggregator.issues.due.thresholds import find_thresholds, is_ruled, threshold_for
-from aggregator.issues.knowledge import Knowledge, Policy, known_total, signatures_of
+from aggregator.knowledge.totals import Knowledge, Policy, known_total, signatures_of
 from aggregator.reason import Reason
 from aggregator.state import kinds
 from aggregator.steps import Slowly

@@ -8,8 +8,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from aggregator.issues.due.verdict import find_repositories
-from aggregator.issues.knowledge import Knowledge, signatures_of
 from aggregator.issues.life.returns import Progress, is_resolved, judge_progress
+from aggregator.knowledge.totals import Knowledge, signatures_of
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, kinds
 from aggregator.state.shared import Entry

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from aggregator.counts.catalog import Entry, keep
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.search.details import ANY
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.likeness import Ranking

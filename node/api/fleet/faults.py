@@ -4,8 +4,8 @@ from collections.abc import Iterable
 
 from aggregator.issues.faults.holds import may_be_held
 from aggregator.issues.faults.machines import find_hold_candidates, identify_fault
-from aggregator.issues.knowledge import signatures_of
 from aggregator.issues.life.endings import last_seen
+from aggregator.knowledge.totals import signatures_of
 from aggregator.machines.faults import sign_fault
 from aggregator.reason import Reason
 from aggregator.steps import Slowly

@@ -3,7 +3,7 @@
 import structlog
 import trio
 
-from aggregator.issues.knowledge import Knowledge, services_of, signatures_of
+from aggregator.knowledge.totals import Knowledge, services_of, signatures_of
 from aggregator.releases.returns import add_returns
 from aggregator.state import canonical, kinds
 from aggregator.state.outages import is_outage

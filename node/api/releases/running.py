@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator, Mapping
 
 from aggregator.counts.release_names import is_same_release
-from aggregator.issues.life.deployments import RunState
-from aggregator.issues.life.release_order import Release
+from aggregator.knowledge.deploys.deployments import RunState
+from aggregator.knowledge.deploys.release_order import Release
 from aggregator.releases.groups import Changes, ReleaseReview
 from aggregator.text import join_with_and
 from node.api.schemas.releases import ErrorElsewhere, ReleaseFilter

@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from aggregator.counts.catalog import Entry, keep
 from aggregator.counts.facets import count_facets
 from aggregator.counts.trend import parts_of
-from aggregator.issues.knowledge import Knowledge, known_outline
-from aggregator.issues.life.release_order import Release
+from aggregator.knowledge.deploys.release_order import Release
+from aggregator.knowledge.totals import Knowledge, known_outline
 from aggregator.releases.groups import Changes
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of

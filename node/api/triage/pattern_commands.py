@@ -1,9 +1,9 @@
 """`merge --like`, and `split`, which undoes any merge."""
 
-from aggregator.issues.knowledge import filed_number
 from aggregator.issues.patterns.pattern_plan import Plan
 from aggregator.issues.triage.duplicate_merges import restore_mutes
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
+from aggregator.knowledge.totals import filed_number
 from aggregator.patterns.members import split_groups
 from aggregator.patterns.words import BadPattern
 from aggregator.renames.ending import unmute_split_errors

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import counted_name
-from aggregator.issues.knowledge import known_total, signatures_of
+from aggregator.knowledge.totals import known_total, signatures_of
 from aggregator.patterns.book import find_value
 from aggregator.patterns.statement import Statement, read_statement
 from aggregator.records.record import ErrorRecord

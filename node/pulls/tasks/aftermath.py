@@ -10,8 +10,8 @@ import structlog
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.github.calls import Steps
 from aggregator.github.failures import NotSent, Rejected
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome, RetryState
+from aggregator.knowledge.totals import Knowledge
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.comments.approval import find_news, read_shown
 from aggregator.pulls.following.merges import Merge, list_merges, note_commit

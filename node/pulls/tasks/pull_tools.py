@@ -10,8 +10,8 @@ import trio
 
 from aggregator.github.calls import Call, Head, ReadHead, Steps
 from aggregator.github.failures import NotSent
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
+from aggregator.knowledge.totals import Knowledge
 from aggregator.pulls.comments import approval
 from aggregator.pulls.following.follow import OpenPull
 from aggregator.pulls.proposing.bases import read_base

@@ -16,8 +16,8 @@ import trio
 from aggregator.issues.creating.election import LONGEST
 from aggregator.issues.due import schedule
 from aggregator.issues.due.verdict import Verdict, judge
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.task import Outcome
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, issue_subject
 from aggregator.steps import Slowly, finish

@@ -23,7 +23,7 @@ from aggregator.github.calls import Call, CreateClaim, CreateIssue, ListIssues
 from aggregator.github.failures import NotSent
 from aggregator.github.markers import read_issue_marker
 from aggregator.issues.creating.election import ranked
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, SharedState
 from node.cluster.service import Election

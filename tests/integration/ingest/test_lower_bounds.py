@@ -7,7 +7,7 @@ from aggregator.counts.sums import Sum, WindowSums, as_sum
 from aggregator.counts.tally import Tally
 from aggregator.issues.due.thresholds import threshold_for
 from aggregator.issues.due.verdict import judge
-from aggregator.issues.knowledge import Policy, known_total
+from aggregator.knowledge.totals import Policy, known_total
 from aggregator.notify.events import Event, describe
 from aggregator.records.sentry import read_event
 from aggregator.steps import finish

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.content import bundle
+from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.records.record import decode
 from aggregator.state import SharedState
 from aggregator.steps import finish

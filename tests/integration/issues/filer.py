@@ -3,7 +3,7 @@
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from node.clock import SystemClock
 from node.context import Context
 from node.github.access import GitHubAccess

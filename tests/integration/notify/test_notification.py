@@ -17,8 +17,8 @@ from structlog.testing import capture_logs
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome
+from aggregator.knowledge.totals import Knowledge
 from aggregator.notify import AGREEMENT, Event, notification
 from aggregator.notify.batch import ROOM_OF_USER
 from aggregator.reason import Reason

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.issues.knowledge import Knowledge
+from aggregator.knowledge.totals import Knowledge
 from aggregator.reason import Reason
 from aggregator.times import DAY
 from tests.integration.mender import mending

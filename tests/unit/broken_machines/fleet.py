@@ -5,7 +5,7 @@ from aggregator.counts.page import Origin
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import PageWriter
 from aggregator.issues.due.verdict import find_hold, judge
-from aggregator.issues.knowledge import Policy
+from aggregator.knowledge.totals import Policy
 from aggregator.machines.faults import FaultEvidence, make_fault_record
 from aggregator.machines.wordings import FaultKind
 from aggregator.records.record import ErrorRecord

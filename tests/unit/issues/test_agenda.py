@@ -13,9 +13,9 @@ from aggregator.counts.tally import Total, total
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due.schedule import Tick, filing_tasks, next_run, unsettled
 from aggregator.issues.due.thresholds import threshold_for
-from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.issues.text.content import bundle
+from aggregator.knowledge.totals import Policy
 from aggregator.reason import Reason
 from aggregator.state import IssueState, merge_subject
 from aggregator.steps import Slowly, finish

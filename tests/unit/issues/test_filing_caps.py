@@ -9,8 +9,8 @@ import pytest
 from aggregator.github.calls import CreateClaim, CreateIssue
 from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.due.schedule import filing_tasks
-from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingTask
+from aggregator.knowledge.totals import Policy
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
 from tests.simulation import checks

@@ -3,8 +3,8 @@
 import pytest
 
 from aggregator.github.markers import has_event, issue_marker
-from aggregator.issues.knowledge import Policy
 from aggregator.issues.text.issue_status import read_status
+from aggregator.knowledge.totals import Policy
 from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from tests.simulation.checks import KEY

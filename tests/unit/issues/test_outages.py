@@ -4,7 +4,7 @@ import pytest
 
 from aggregator.github.markers import read_issue_marker
 from aggregator.issues.due.verdict import judge
-from aggregator.issues.knowledge import Policy, find_issue
+from aggregator.knowledge.totals import Policy, find_issue
 from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from aggregator.state.outages import cover_of, members_of, outage_of

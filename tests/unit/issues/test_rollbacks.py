@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.issues.life.baseline import find_release_before
+from aggregator.knowledge.deploys.baseline import find_release_before
 from aggregator.state import kinds
 from aggregator.state.runs import KEPT_RELEASES
 from tests.unit.desk import WINDOW

@@ -4,8 +4,8 @@ import pytest
 
 from aggregator.issues.due.schedule import Tick, filing_tasks, newly_due
 from aggregator.issues.due.verdict import judge
-from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingTask
+from aggregator.knowledge.totals import Policy
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.steps import finish

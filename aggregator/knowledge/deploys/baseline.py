@@ -14,16 +14,21 @@ from typing import NamedTuple
 
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import ServiceFilter
-from aggregator.issues.knowledge import Knowledge, services_of
-from aggregator.issues.life.deployments import Deployment, Deployments
-from aggregator.issues.life.release_order import (
+from aggregator.knowledge.deploys.deployments import Deployment, Deployments
+from aggregator.knowledge.deploys.release_order import (
     Release,
     ReleaseOrder,
     find_introduction,
     list_failed_releases,
     order_releases,
 )
-from aggregator.issues.life.versions import is_below, is_prerelease, normalize_version, read_version
+from aggregator.knowledge.deploys.versions import (
+    is_below,
+    is_prerelease,
+    normalize_version,
+    read_version,
+)
+from aggregator.knowledge.totals import Knowledge, services_of
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import ServiceRuns
 from aggregator.times import DAY

@@ -17,10 +17,10 @@ from aggregator.counts.release_names import (
 )
 from aggregator.counts.sightings import Sighting
 from aggregator.counts.tally import OTHER, counted_name
-from aggregator.issues.first_seen import find_first_seen
-from aggregator.issues.knowledge import Knowledge, signatures_of
-from aggregator.issues.life.releases import UNNAMED, find_spans
-from aggregator.issues.life.versions import is_below, normalize_version, read_version
+from aggregator.knowledge.deploys.releases import UNNAMED, find_spans
+from aggregator.knowledge.deploys.versions import is_below, normalize_version, read_version
+from aggregator.knowledge.first_seen import find_first_seen
+from aggregator.knowledge.totals import Knowledge, signatures_of
 
 
 class Release(NamedTuple):

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from aggregator.counts.release_names import read_release
 from aggregator.counts.sightings import Sighting
-from aggregator.issues.life.release_order import Release, ReleaseOrder
+from aggregator.knowledge.deploys.release_order import Release, ReleaseOrder
 from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
 from aggregator.times import DAY
 

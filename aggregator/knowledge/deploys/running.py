@@ -4,9 +4,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import UserRelease
-from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.life.releases import Span
-from aggregator.issues.life.versions import is_below, read_version
+from aggregator.knowledge.deploys.releases import Span
+from aggregator.knowledge.deploys.versions import is_below, read_version
+from aggregator.knowledge.totals import Knowledge
 from aggregator.state import SharedState
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import KEPT_RELEASES

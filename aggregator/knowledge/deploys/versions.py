@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from aggregator.counts.facets import count_facets
 from aggregator.counts.release_names import read_release, trim_release
 from aggregator.counts.tally import Tally, UserRelease
-from aggregator.issues.life.releases import Span
+from aggregator.knowledge.deploys.releases import Span
 from aggregator.times import DAY
 
 if TYPE_CHECKING:

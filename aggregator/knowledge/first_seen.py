@@ -10,7 +10,7 @@ from typing import NamedTuple
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import OTHER, ServiceFilter
-from aggregator.issues.life.releases import earliest_release, find_spans
+from aggregator.knowledge.deploys.releases import earliest_release, find_spans
 from aggregator.state import SharedState, canonical, joined, kinds
 
 MARGIN = 3_600  # An issue must be this many seconds older than the counts, because its time is from another clock.

@@ -11,8 +11,8 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import ServiceFilter, Total, combine
-from aggregator.issues.due.periods import total_after, total_during
-from aggregator.issues.first_seen import find_first_seen
+from aggregator.knowledge.first_seen import find_first_seen
+from aggregator.knowledge.periods import total_after, total_during
 from aggregator.signature.cause import is_extension_cause
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.closing import Closing

@@ -20,8 +20,8 @@ from pathlib import Path
 
 import msgspec
 
+from aggregator.grouping.renames.call_paths import is_aligned, read_call_path
 from aggregator.records.record import ErrorRecord
-from aggregator.renames.call_paths import is_aligned, read_call_path
 from aggregator.signature.s1 import sign_and_describe
 from aggregator.steps import finish
 

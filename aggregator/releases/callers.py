@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from aggregator.counts.trend import Part
-from aggregator.issues.callers import name_callers, sort_by_caller
+from aggregator.grouping.callers.listing import name_callers, sort_by_caller
 from aggregator.knowledge.deploys.baseline import Baseline
 from aggregator.knowledge.deploys.release_order import Release
 from aggregator.knowledge.first_seen import FirstSeen, date_groups

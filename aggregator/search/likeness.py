@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from aggregator.patterns.words import OPEN_END
+from aggregator.grouping.patterns.words import OPEN_END
 from aggregator.search.paste import VALUE, Paste, mask, restore_title
 from aggregator.state.patterns import Pattern
 from aggregator.steps import Slowly

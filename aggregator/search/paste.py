@@ -4,12 +4,12 @@ import re
 from typing import NamedTuple
 from unicodedata import normalize
 
+from aggregator.grouping.patterns.words import mask_title
 from aggregator.output.entries import read_head
 from aggregator.output.line_ends import split_lines
 from aggregator.output.lines import clean
 from aggregator.output.raised import flatten
 from aggregator.output.stream import LogReader
-from aggregator.patterns.words import mask_title
 from aggregator.redact import make_private
 from aggregator.search.query import WORDS, unwrap
 from aggregator.signature.cause import HASH_BYTES

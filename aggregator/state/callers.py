@@ -1,5 +1,6 @@
-"""The decisions that several errors are callers of one faulty function. `aggregator.callers` says when they are.
+"""The decisions that several errors are callers of one faulty function.
 
+`aggregator.grouping.callers` says when they are.
 Each error of such a bug has a `caller` decision, which names its *head*. The head is the error whose name stays
 canonical, and it names no head itself. A merge joins each caller to its head, because every release understands merges.
 A join is in force for as long as its merge is, so a `split` on any node ends it.

@@ -1,5 +1,6 @@
-"""The decisions that an error continues an earlier error under a new name. `aggregator.renames` says when it does.
+"""The decisions that an error continues an earlier error under a new name.
 
+`aggregator.grouping.renames` says when it does.
 A link consists of two decisions. An automatic merge joins the two errors, which every release understands. The second
 decision says which of the two is the newer name, so that the older name stays canonical. That decision is never
 withdrawn. The link is in force for as long as its merge is, so a `split` on any node ends it.

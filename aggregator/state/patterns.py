@@ -1,4 +1,4 @@
-"""The decision that makes one error of many messages. `aggregator.patterns` says which ones.
+"""The decision that makes one error of many messages. `aggregator.grouping.patterns` says which ones.
 
 A pattern's name sorts before every signature. So it stays the canonical name of its group while members join. The name
 of an operator's pattern also sorts before that of a learned one, which may join it.

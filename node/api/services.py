@@ -17,18 +17,18 @@ if TYPE_CHECKING:
     from node.cluster.light.sender import LightSender
     from node.cluster.service import Cluster
     from node.cluster.unattended import Joiner
+    from node.grouping.patterns.naming import Naming
+    from node.grouping.patterns.service import PatternService
+    from node.grouping.renames import RenameService
     from node.ingest.faults import FaultWatch
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
     from node.notify import Notifier
     from node.notify.troubles import TroubleWatch
-    from node.patterns.naming import Naming
-    from node.patterns.service import PatternService
     from node.store.eraser import Eraser
     from node.store.occurrences import OccurrenceStore
     from node.store.state import StateStore
     from node.tasks.issues import IssueService
-    from node.tasks.renames import RenameService
     from node.tasks.runs import RunService
     from node.tasks.schedules import ScheduleService
 

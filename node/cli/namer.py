@@ -2,10 +2,10 @@
 
 import msgspec
 
-from aggregator.patterns.book import PatternBook
-from aggregator.patterns.index import StatementIndex
-from aggregator.patterns.learning import has_room, learn
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.index import StatementIndex
+from aggregator.grouping.patterns.learning import has_room, learn
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import decode
 from aggregator.steps import finish
 

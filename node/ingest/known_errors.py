@@ -20,10 +20,10 @@ from aggregator import limits
 from aggregator.counts.affected import pack
 from aggregator.counts.release_names import trim_release
 from aggregator.counts.tally import Key, Seen, counted_name
+from aggregator.grouping.patterns.statement import read_statement
+from aggregator.grouping.probes import find_freedom
 from aggregator.machines.faults import may_be_evidence
 from aggregator.machines.wordings import FaultKind, match_wording
-from aggregator.patterns.statement import read_statement
-from aggregator.probes import find_freedom
 from aggregator.records.record import (
     BadRecord,
     complete,
@@ -34,11 +34,11 @@ from aggregator.shapes import Freedom, Shape
 from aggregator.signature.cause import find_cause
 from aggregator.steps import Slowly, finish
 from node.clock import Slice
+from node.grouping.patterns.naming import Naming
 from node.identity import UNKNOWN_USER
 from node.ingest.defences.long_records import Unfinished, is_long
 from node.ingest.keys import make_key, make_values_key, shape_of, without_variables
 from node.ingest.messages import Sent
-from node.patterns.naming import Naming
 
 GENERATION = 8192  # One generation of the cache holds as many errors as a node can count in a window.
 RESERVOIRS = 8192  # Each account has at most this many reservoirs.

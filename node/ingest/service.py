@@ -15,6 +15,7 @@ from aggregator.counts.tally import Seen
 from aggregator.records.record import ErrorRecord
 from node.clock import Clock
 from node.config import Config, Places
+from node.grouping.patterns.naming import Naming
 from node.ingest.batcher import DROPPED, Batcher
 from node.ingest.defences.descriptors import on_alarm
 from node.ingest.delivery import Delivery, deliver, pack
@@ -24,7 +25,6 @@ from node.ingest.run_files import RunFiles
 from node.ingest.sentry_check_ins import FailedRuns
 from node.ingest.sockets import NOTHING, Bound, Passed, bind
 from node.ingest.spool import SpoolReader
-from node.patterns.naming import Naming
 from node.store import Store
 from node.store.counts import CountStore
 

@@ -18,7 +18,7 @@ import trio
 
 from aggregator.cluster import presence
 from aggregator.cluster import sync as sync_rules
-from aggregator.patterns import statement
+from aggregator.grouping.patterns import statement
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import Description, Signed, sign_and_describe
 from aggregator.steps import Slowly
@@ -35,7 +35,7 @@ from node.cluster import (
     sync,
 )
 from node.cluster.light import conversation, credentials
-from node.patterns import service as patterns
+from node.grouping.patterns import service as patterns
 from node.tasks import issues
 from tests.simulation.membership import verify, verify_peer
 from tests.simulation.world import PROCESS, World, trio_loop

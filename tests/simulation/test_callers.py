@@ -38,9 +38,9 @@ def test_fleet_keeps_its_promises_with_faulty_functions(seed):
 @pytest.mark.parametrize(
     ("target", "replacement", "broken"),
     [
-        ("aggregator.callers.joining.MEMBERS", 0, "is not joined"),
+        ("aggregator.grouping.callers.joining.MEMBERS", 0, "is not joined"),
         (
-            "aggregator.callers.correcting._has_own_order",
+            "aggregator.grouping.callers.correcting._has_own_order",
             lambda *_: False,
             "mute of caller 0 2 0 is lost",
         ),

@@ -41,6 +41,6 @@ def test_fleet_keeps_its_promises_with_a_noisy_statement():
 @pytest.mark.long
 def test_fleet_that_joins_no_members_has_several_errors(monkeypatch):
     monkeypatch.setattr("tests.simulation.story.LONGEST", 0)
-    monkeypatch.setattr("aggregator.patterns.members.MEMBERS", 0)
+    monkeypatch.setattr("aggregator.grouping.patterns.members.MEMBERS", 0)
     with pytest.raises(Broken, match="errors for the noisy statement"):
         play(PLAN)

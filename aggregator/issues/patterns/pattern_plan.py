@@ -6,14 +6,14 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.counts.writer import OVERFLOW
+from aggregator.grouping.patterns.book import find_value
+from aggregator.grouping.patterns.index import StatementIndex
+from aggregator.grouping.patterns.learning import choose_values, name_text
+from aggregator.grouping.patterns.members import MEMBERS, as_statement, filed_first, is_member
+from aggregator.grouping.patterns.statement import Statement
+from aggregator.grouping.patterns.words import mask_title
 from aggregator.issues.triage.orders import merge_groups
 from aggregator.knowledge.totals import Knowledge
-from aggregator.patterns.book import find_value
-from aggregator.patterns.index import StatementIndex
-from aggregator.patterns.learning import choose_values, name_text
-from aggregator.patterns.members import MEMBERS, as_statement, filed_first, is_member
-from aggregator.patterns.statement import Statement
-from aggregator.patterns.words import mask_title
 from aggregator.schedules.entries import is_job
 from aggregator.state import joined, kinds
 from aggregator.state.declaration import Change

@@ -6,8 +6,8 @@ It ends with a hidden comment, so the list of issues shows whether it is up to d
 import re
 from typing import NamedTuple
 
-from aggregator.patterns.book import find_value
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.book import find_value
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.dependency_logs import OMITTED
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly

@@ -1,12 +1,12 @@
 """`merge --like`, and `split`, which undoes any merge."""
 
+from aggregator.grouping.patterns.members import split_groups
+from aggregator.grouping.patterns.words import BadPattern
+from aggregator.grouping.renames.ending import unmute_split_errors
 from aggregator.issues.patterns.pattern_plan import Plan
 from aggregator.issues.triage.duplicate_merges import restore_mutes
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.knowledge.totals import filed_number
-from aggregator.patterns.members import split_groups
-from aggregator.patterns.words import BadPattern
-from aggregator.renames.ending import unmute_split_errors
 from aggregator.state import SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.lookups import find_head, has_callers, pattern_of, patterns_of
 from node.api.errors.index import ErrorIndex

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import counted_name
+from aggregator.grouping.patterns.book import find_value
+from aggregator.grouping.patterns.statement import Statement, read_statement
 from aggregator.knowledge.totals import known_total, signatures_of
-from aggregator.patterns.book import find_value
-from aggregator.patterns.statement import Statement, read_statement
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.values import Q
 from aggregator.state import joined, kinds

@@ -6,9 +6,9 @@ from contextlib import suppress
 import trio
 
 from aggregator.cluster.light.excerpt import Edition
-from aggregator.patterns.book import PatternBook
-from aggregator.patterns.learning import ERRORS
-from aggregator.patterns.members import DECIDING, read_book
+from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.learning import ERRORS
+from aggregator.grouping.patterns.members import DECIDING, read_book
 from aggregator.state import Decision, SharedState
 from aggregator.state.shared import Entry
 from node.store import StoreError

@@ -10,10 +10,10 @@ import structlog
 from msgspec.structs import replace
 
 from aggregator.cluster.light.excerpt import SERVICES, Excerpt, ExcerptRequest
-from aggregator.patterns.book import PatternBook
-from aggregator.patterns.statement import Statement
+from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.statement import Statement
 from aggregator.state.patterns import Pattern
-from node.patterns.naming import Naming
+from node.grouping.patterns.naming import Naming
 from node.store import Store, StoreError
 from node.store.delivery import PATTERNS_NAME, read_held_patterns
 from node.store.store import put_value

@@ -12,7 +12,7 @@ from node.api.client import Refused
 from node.api.schemas.patterns import PatternRequest
 from node.api.triage.pattern_commands import PatternCommands
 from node.cli.triage.patterns import merge_text
-from node.patterns.service import PatternService
+from node.grouping.patterns.service import PatternService
 from tests.integration.api.test_control import serving
 from tests.integration.view import REPOSITORY, FakeView
 from tests.unit.factories import name, tally

@@ -20,7 +20,7 @@ import trio
 import trio.testing
 
 from aggregator import limits
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.signature import s1
 from aggregator.steps import Slowly

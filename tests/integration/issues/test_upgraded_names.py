@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.notify.new_errors import NewErrors
-from aggregator.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.state import Decision, canonical, joined, kinds

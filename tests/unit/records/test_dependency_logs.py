@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.client.connection import MessagePack, encode_record
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, decode
 from aggregator.records.sample import redact_in_steps

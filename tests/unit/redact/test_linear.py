@@ -33,7 +33,8 @@ from tests.unit.issues.text.test_render import BUNDLE, NOW, SETTINGS
 MODULES = modules_of(
     "aggregator.redact",
     "aggregator.signature",
-    "aggregator.patterns",
+    "aggregator.knowledge",
+    "aggregator.grouping",
     "aggregator.search",
     "aggregator.issues",
     "aggregator.shapes",

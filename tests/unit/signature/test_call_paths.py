@@ -5,8 +5,8 @@ from statistics import mean
 import pytest
 from msgspec.structs import replace
 
-from aggregator.renames import call_paths
-from aggregator.renames.call_paths import CallPathIndex
+from aggregator.grouping.renames import call_paths
+from aggregator.grouping.renames.call_paths import CallPathIndex
 from tests.refactorings import is_match, make_failure, read_path, score_recorded
 
 MAIN, HANDLE, SHARE = (

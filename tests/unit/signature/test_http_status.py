@@ -4,8 +4,8 @@ from http import HTTPStatus
 
 import pytest
 
-from aggregator.patterns.book import PatternBook
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sentry import read_event
 from aggregator.signature import sign

@@ -5,7 +5,7 @@ import json
 from pathlib import Path
 
 from aggregator.counts.tally import add, total
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.title import BYTES

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.cluster.light.excerpt import Edition, ExcerptRequest
 from aggregator.cluster.light.messages import Receipt, pack, read_answer
-from aggregator.patterns.statement import Statement
+from aggregator.grouping.patterns.statement import Statement
 from aggregator.state import SharedState
 from aggregator.state.patterns import Pattern
 from node.cluster.light.pattern_offer import PatternOffer

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import msgspec
 
+from aggregator.grouping.patterns.members import record_pattern, split_groups
 from aggregator.issues.triage import erasing
-from aggregator.patterns.members import record_pattern, split_groups
 from aggregator.records.stamp import DAY_MS, date_lines, select_lines
 from aggregator.state import Fact, FactKey, IssueState, SharedState
 from aggregator.state.erasures import EVERYTHING, OFFERED, ErasureOffer, Erasures, scope_of_error

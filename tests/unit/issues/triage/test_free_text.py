@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.patterns.book import find_value
-from aggregator.patterns.index import StatementIndex
-from aggregator.patterns.learning import learn
-from aggregator.patterns.statement import read_statement
+from aggregator.grouping.patterns.book import find_value
+from aggregator.grouping.patterns.index import StatementIndex
+from aggregator.grouping.patterns.learning import learn
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state.patterns import Pattern
 from aggregator.steps import finish

@@ -4,12 +4,12 @@ import pytest
 from msgspec.msgpack import encode
 
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.patterns.book import find_value
-from aggregator.patterns.index import StatementIndex
-from aggregator.patterns.learning import learn
-from aggregator.patterns.members import record_pattern
-from aggregator.patterns.statement import read_statement
-from aggregator.patterns.words import BadPattern, generalise, match_whole, read_text
+from aggregator.grouping.patterns.book import find_value
+from aggregator.grouping.patterns.index import StatementIndex
+from aggregator.grouping.patterns.learning import learn
+from aggregator.grouping.patterns.members import record_pattern
+from aggregator.grouping.patterns.statement import read_statement
+from aggregator.grouping.patterns.words import BadPattern, generalise, match_whole, read_text
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state.patterns import Pattern
 from aggregator.steps import finish
@@ -130,7 +130,7 @@ def test_no_pattern_is_too_large_for_other_nodes():
 
 
 def test_full_index_forgets_its_oldest_statement_and_still_learns(monkeypatch):
-    monkeypatch.setattr("aggregator.patterns.index.STATEMENTS", 10)
+    monkeypatch.setattr("aggregator.grouping.patterns.index.STATEMENTS", 10)
     others = [state(f"{each} is dry", type=each) for each in RIVERS]
     alike = [state(f"no gauge for river {each}") for each in RIVERS]
     assert learn_from([*alike[:9], *others, *alike[9:]]) is None

@@ -12,9 +12,9 @@ from math import inf
 
 from msgspec.structs import replace
 
-from aggregator.callers.correcting import write_caller
+from aggregator.grouping.callers.correcting import write_caller
+from aggregator.grouping.renames.linking import list_repositories
 from aggregator.knowledge.totals import Knowledge
-from aggregator.renames.linking import list_repositories
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import Caller, is_by_person
 from aggregator.state.lookups import (

@@ -16,7 +16,7 @@ from math import ceil
 from msgspec.structs import replace
 
 from aggregator.counts.tally import TITLE_BYTES, clip
-from aggregator.patterns.words import EQUAL_WORDS, OPEN_END, find_word_ends
+from aggregator.grouping.patterns.words import EQUAL_WORDS, OPEN_END, find_word_ends
 from aggregator.state.patterns import BEFORE_NUMBER, PREFIX, Pattern
 
 FLOOD = 50  # A pattern with an open end is learned from this many errors.

@@ -9,7 +9,7 @@ Only Python's stack traces are judged. In other languages, a library's helper of
 
 import re
 
-from aggregator.patterns.words import find_codes
+from aggregator.grouping.patterns.words import find_codes
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.signature.frames import APP, place_of
 from aggregator.signature.s1 import digest, find_chain, has_exception, template_of

@@ -11,25 +11,25 @@ import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.callers.mistakes import may_be_mistake
 from aggregator.counts.tally import counted_name
+from aggregator.grouping.callers.mistakes import may_be_mistake
+from aggregator.grouping.patterns import members
+from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.index import STATEMENTS, StatementIndex
+from aggregator.grouping.patterns.learning import has_room, learn
+from aggregator.grouping.patterns.statement import Statement, make_statement
+from aggregator.grouping.patterns.words import read_text
+from aggregator.grouping.renames.error_releases import has_release
 from aggregator.issues.patterns.pattern_plan import Plan, plan_pattern
 from aggregator.knowledge.totals import Knowledge
-from aggregator.patterns import members
-from aggregator.patterns.book import PatternBook
-from aggregator.patterns.index import STATEMENTS, StatementIndex
-from aggregator.patterns.learning import has_room, learn
-from aggregator.patterns.statement import Statement, make_statement
-from aggregator.patterns.words import read_text
 from aggregator.records.record import ErrorRecord, decode
-from aggregator.renames.error_releases import has_release
 from aggregator.signature.s1 import Description, sign_and_describe
 from aggregator.state import Decision
 from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.patterns import Pattern, is_pattern
 from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices
-from node.patterns.naming import Naming
+from node.grouping.patterns.naming import Naming
 from node.rest import wait_or_rest
 from node.store import Store, StoreError
 from node.store.sample_feed import ROWS, Listed, find_id, find_last_row, find_newest_rows, list_samples

@@ -18,23 +18,23 @@ import structlog
 import trio
 
 from aggregator.counts.release_names import counted_release
+from aggregator.grouping.renames.call_paths import CallPath, CallPathIndex, read_call_path
+from aggregator.grouping.renames.ending import end_wrong_link
+from aggregator.grouping.renames.error_releases import has_release, mark_releases, name_first_release
+from aggregator.grouping.renames.matching import link_errors
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
-from aggregator.renames.call_paths import CallPath, CallPathIndex, read_call_path
-from aggregator.renames.ending import end_wrong_link
-from aggregator.renames.error_releases import has_release, mark_releases, name_first_release
-from aggregator.renames.matching import link_errors
 from aggregator.signature.s1 import VERSION, Description
 from aggregator.state import Decision, kinds
 from aggregator.state.lookups import list_upgraded_names
 from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices, wait_beat
-from node.patterns.service import PatternService
+from node.grouping.callers import OVERDUE, PATIENCE, CallerJoiner
+from node.grouping.patterns.service import PatternService
+from node.grouping.upgrades import UpgradeLinker
 from node.store import StoreError
 from node.store.sample_feed import Listed
 from node.store.state import Facts, StateStore
-from node.tasks.callers import OVERDUE, PATIENCE, CallerJoiner
-from node.tasks.upgrades import UpgradeLinker
 
 LOOK = 1.0  # seconds between two looks while there is work
 POLL = 0.2  # seconds between two looks while somebody waits

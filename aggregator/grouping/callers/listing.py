@@ -1,4 +1,4 @@
-"""Lists the callers of a joined bug for people. `aggregator.callers` joins them."""
+"""Lists the callers of a joined bug for people. `joining` joins them."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

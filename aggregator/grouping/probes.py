@@ -10,9 +10,9 @@ import re
 
 from msgspec.structs import replace
 
+from aggregator.grouping.patterns.statement import read_statement
 from aggregator.machines.wordings import match_wording
 from aggregator.output.http_status import PHRASES, has_phrase, is_labelled
-from aggregator.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord, complete
 from aggregator.records.severity import severity_of
 from aggregator.redact.assignments import NEEDLES, may_name_secret

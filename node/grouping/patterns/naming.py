@@ -1,7 +1,7 @@
 """The patterns that ingest applies to new errors."""
 
-from aggregator.patterns.book import PatternBook
-from aggregator.patterns.statement import Statement
+from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.statement import Statement
 from aggregator.state.patterns import Pattern
 
 

@@ -10,9 +10,9 @@ from itertools import product
 
 from msgspec.structs import replace
 
+from aggregator.grouping.renames.error_releases import ReleaseKey, find_releases
+from aggregator.grouping.renames.linking import list_repositories
 from aggregator.knowledge.totals import Knowledge
-from aggregator.renames.error_releases import ReleaseKey, find_releases
-from aggregator.renames.linking import list_repositories
 from aggregator.state import Decision, SharedState, joined, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.links import Link

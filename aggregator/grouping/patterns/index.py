@@ -8,9 +8,9 @@ of them needs just one key.
 from bisect import bisect_left, insort
 from collections.abc import Callable, Container, Iterator
 
-from aggregator.patterns.free_text import FLOOD, make_flood_key
-from aggregator.patterns.statement import Scope, Statement
-from aggregator.patterns.words import OPEN_END, generalise, match_whole
+from aggregator.grouping.patterns.free_text import FLOOD, make_flood_key
+from aggregator.grouping.patterns.statement import Scope, Statement
+from aggregator.grouping.patterns.words import OPEN_END, generalise, match_whole
 
 STATEMENTS = 20_000  # then the one that was seen longest ago is forgotten
 COMPARED = 500  # neighbours in one search

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from aggregator.patterns.wording import make_early_key
+from aggregator.grouping.patterns.wording import make_early_key
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.redact import redact_output

@@ -19,12 +19,12 @@ from math import inf
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.grouping.renames.ending import end_link
+from aggregator.grouping.renames.linking import is_untouched, list_repositories
 from aggregator.knowledge.first_seen import find_first_seen
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.records.stamp import read_version
-from aggregator.renames.ending import end_link
-from aggregator.renames.linking import is_untouched, list_repositories
 from aggregator.signature.s1 import has_exception
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person

@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aggregator.counts.tally import clip
-from aggregator.patterns.book import PatternBook, would_end_rule
-from aggregator.patterns.free_text import (
+from aggregator.grouping.patterns.book import PatternBook, would_end_rule
+from aggregator.grouping.patterns.free_text import (
     FEW,
     FLOOD,
     make_early_text,
@@ -14,9 +14,9 @@ from aggregator.patterns.free_text import (
     make_open_title,
     match_open,
 )
-from aggregator.patterns.index import StatementIndex
-from aggregator.patterns.statement import Statement
-from aggregator.patterns.words import OPEN_END
+from aggregator.grouping.patterns.index import StatementIndex
+from aggregator.grouping.patterns.statement import Statement
+from aggregator.grouping.patterns.words import OPEN_END
 from aggregator.rule import Rule
 from aggregator.signature.title import make_title
 from aggregator.signature.values import Q

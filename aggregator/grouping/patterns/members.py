@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.patterns.book import PatternBook, rank
-from aggregator.patterns.splitting import choose_merges
-from aggregator.patterns.statement import Statement
+from aggregator.grouping.patterns.book import PatternBook, rank
+from aggregator.grouping.patterns.splitting import choose_merges
+from aggregator.grouping.patterns.statement import Statement
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person
 from aggregator.state.declaration import Change

@@ -1,4 +1,4 @@
-"""Links the errors that an upgrade has renamed. `aggregator.renames.upgrades` has the rules.
+"""Links the errors that an upgrade has renamed. `aggregator.grouping.renames.upgrades` has the rules.
 
 The pattern service signs the newest sample of each error at every start, so the new names cost no further work.
 """
@@ -9,10 +9,15 @@ from itertools import chain
 import structlog
 
 from aggregator.counts.catalog import chunks
+from aggregator.grouping.renames.upgrades import (
+    correct_links,
+    link_new_names,
+    list_doubtful_names,
+    shows_upgrade,
+)
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.records.stamp import read_stamp
-from aggregator.renames.upgrades import correct_links, link_new_names, list_doubtful_names, shows_upgrade
 from aggregator.state import Decision, kinds
 from aggregator.steps import Slowly
 from node.clock import run_in_slices

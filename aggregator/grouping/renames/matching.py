@@ -14,11 +14,11 @@ start, a renamed error also waits until that node has heard its fleet.
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from aggregator.grouping.renames.call_paths import CallPath, is_aligned
+from aggregator.grouping.renames.ending import end_link
+from aggregator.grouping.renames.error_releases import ReleaseKey, find_releases, name_first_release
+from aggregator.grouping.renames.linking import is_untouched
 from aggregator.knowledge.totals import Knowledge
-from aggregator.renames.call_paths import CallPath, is_aligned
-from aggregator.renames.ending import end_link
-from aggregator.renames.error_releases import ReleaseKey, find_releases, name_first_release
-from aggregator.renames.linking import is_untouched
 from aggregator.state import Decision, canonical, joined, kinds
 from aggregator.state.erasures import milliseconds
 from aggregator.state.links import Beginning

@@ -1,4 +1,4 @@
-"""Joins the callers of one faulty function. `aggregator.callers` has the rules.
+"""Joins the callers of one faulty function. `aggregator.grouping.callers` has the rules.
 
 The service for renames drives this class, because renames come first: a renamed caller is no further caller. Nothing
 here runs when an error is counted. An error that may be a further caller is *awaited* until it has been compared.
@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
-from aggregator.callers.correcting import correct_caller
-from aggregator.callers.joining import join_callers
-from aggregator.callers.mistakes import MistakeIndex, read_mistake
+from aggregator.grouping.callers.correcting import correct_caller
+from aggregator.grouping.callers.joining import join_callers
+from aggregator.grouping.callers.mistakes import MistakeIndex, read_mistake
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.cause import is_external
@@ -20,7 +20,7 @@ from aggregator.state.callers import is_join
 from aggregator.state.lookups import callers_by_key, callers_of, list_merges
 from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices
-from node.patterns.service import PatternService
+from node.grouping.patterns.service import PatternService
 from node.store.sample_feed import Listed
 from node.store.state import Facts, StateStore
 

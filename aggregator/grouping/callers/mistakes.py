@@ -10,7 +10,7 @@ from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
-from aggregator.patterns.statement import Statement
+from aggregator.grouping.patterns.statement import Statement
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.redact import redact_public
 from aggregator.signature import minified

@@ -9,7 +9,7 @@ from typing import Protocol, TypeVar
 
 import trio
 
-from aggregator.steps import Slowly
+from aggregator.base.steps import Slowly
 
 T = TypeVar("T")
 

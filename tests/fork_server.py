@@ -33,10 +33,10 @@ def preload():
     """Does once what each process would do on first use: imports, and compiling the expressions that name an error."""
     for name in PRELOADED:
         importlib.import_module(name)
+    from aggregator.base.steps import finish
     from aggregator.records.record import ErrorRecord
     from aggregator.records.sample import redact_in_steps
     from aggregator.signature import sign
-    from aggregator.steps import finish
 
     for module in pkgutil.walk_packages(sys.modules["node"].__path__, "node."):
         if ".cli." in module.name and not module.name.endswith("__main__"):

@@ -4,8 +4,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from aggregator import limits
-from aggregator.text import REASON_CHARS
+from aggregator.base import limits
+from aggregator.base.text import REASON_CHARS
 from tests.sender import error, frame
 
 SESSION = b"h" * 16

@@ -20,10 +20,10 @@ from pathlib import Path
 
 import msgspec
 
+from aggregator.base.steps import finish
 from aggregator.grouping.renames.call_paths import is_aligned, read_call_path
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import sign_and_describe
-from aggregator.steps import finish
 
 RECORDED = Path(__file__).parent / "unit/data/refactorings"
 

@@ -8,7 +8,7 @@ its group, its name or a label has a form that GitHub uses.
 import re
 from collections.abc import Sequence
 
-from aggregator import limits
+from aggregator.base import limits
 
 _HOSTED_GROUPS = ("GitHub Actions", "Default Larger Runners")
 _HOSTED_LABEL = re.compile(r"(?i)(?:ubuntu|macos|windows)-(?:latest|slim|\d)")

@@ -12,7 +12,7 @@ import threading
 import time
 from types import FunctionType, ModuleType
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.hosts.extensions import find_extension
 from aggregator.client.hosts.variables import read_locals
 from aggregator.client.own_code import FOLDERS, is_installed_own

@@ -13,7 +13,7 @@ import sys
 import threading
 import time
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.capture import (
     MESSAGE_CHARS,
     Answer,

@@ -12,7 +12,7 @@ import socket
 import stat
 import time
 
-from aggregator import limits
+from aggregator.base import limits
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from aggregator.base.times import read_duration
 from aggregator.client.settings import trim
-from aggregator.times import read_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

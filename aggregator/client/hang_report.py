@@ -6,11 +6,11 @@ import os
 import threading
 from types import TracebackType
 
+from aggregator.base.times import format_duration
 from aggregator.client.capture import ExceptionSnapshot, is_library, name_package
 from aggregator.client.hang import report_hang
 from aggregator.client.logs import find_log
 from aggregator.client.origin import find_origin
-from aggregator.times import format_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

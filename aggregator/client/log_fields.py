@@ -10,7 +10,7 @@ import logging
 import sys
 from itertools import islice
 
-from aggregator import limits
+from aggregator.base import limits
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ import math
 import time
 from itertools import islice
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.counters import NO_ROOM
 from aggregator.client.likeness import keep_status, keep_words, strip_numbers
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from aggregator.base.user_bit import bit_of
 from aggregator.client.build import hash_user
-from aggregator.user_bit import bit_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -6,9 +6,9 @@ the answers. They take no lock, because a race only costs one more record.
 
 from __future__ import annotations
 
+from aggregator.base.shapes import TEXT_CHARS, Shape, read_shape
 from aggregator.client.confirmations import Confirmations, ShapeAnswer, recall
 from aggregator.client.likeness import keep_words
-from aggregator.shapes import TEXT_CHARS, Shape, read_shape
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import os
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.connection import choose_codec, connect
 from aggregator.client.outbox import Outbox
 from aggregator.client.settings import socket_paths, spool_directory

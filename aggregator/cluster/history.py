@@ -18,13 +18,13 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.times import DAY
 from aggregator.counts import affected
 from aggregator.counts.day import Day
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, MAX_USER, OTHERS
 from aggregator.state import Decision
-from aggregator.times import DAY
 
 NAMED = 20  # machines of a shared row
 MARKS = 8_192  # in one answer

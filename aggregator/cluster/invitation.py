@@ -25,8 +25,8 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import asdict, astuple, replace
 
+from aggregator.base.text import UNREADABLE
 from aggregator.cluster.membership import UNLIMITED, Invitation, Sign, Verify, unsigned
-from aggregator.text import UNREADABLE
 
 NETWORK_KEY = b"error-aggregator network key 1\0"
 SUCCESSION = b"error-aggregator succession 1\0"

@@ -25,11 +25,11 @@ import msgspec
 from msgspec.msgpack import encode
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import UNREADABLE
 from aggregator.counts.page import VerifyPeer
-from aggregator.reason import Reason
 from aggregator.state import Decision
 from aggregator.state.archive import MachineArchive, MemberSummary
-from aggregator.text import UNREADABLE
 
 INVITATION = b"error-aggregator invitation 1\0"
 LIGHT_INVITATION = b"error-aggregator light invitation 1\0"

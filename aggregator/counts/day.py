@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
+from aggregator.base.times import DAY
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import OTHER, Total, combine
-from aggregator.steps import finish
-from aggregator.times import DAY
 
 NAMES = 16  # releases that a row tells apart; as many environments
 SAMPLES = 8  # that a row names: the last ones

@@ -16,9 +16,9 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.times import DAY
 from aggregator.counts.day import Day
 from aggregator.counts.tally import MAX_COUNT, OTHER, Count, Moment, Name, Tally, Total
-from aggregator.times import DAY
 
 KEPT_MONTHS = 13  # These are whole months before the current one.
 MONTH_ROWS = 500_000

@@ -13,9 +13,9 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import astuple
 
+from aggregator.base.old_formats import upgrade_tallies
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.counts.tally import Tally
-from aggregator.text import UNREADABLE, brief
-from aggregator.upgrade.formats import upgrade_tallies
 
 TALLIES = 64  # in one page
 BODY_BYTES = 128 * 1024

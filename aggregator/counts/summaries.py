@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly, finish
 from aggregator.counts.day import Day
 from aggregator.counts.sightings import Sightings
 from aggregator.counts.summary import (
@@ -21,7 +22,6 @@ from aggregator.counts.summary import (
     add_count,
 )
 from aggregator.counts.tally import ServiceFilter, Tally, group_of
-from aggregator.steps import Slowly, finish
 
 RELATED = 100  # one user can report thousands of errors with the same type and place
 T = TypeVar("T")

@@ -11,9 +11,9 @@ from hashlib import blake2b
 
 from msgspec.structs import astuple, replace
 
+from aggregator.base.steps import Slowly
 from aggregator.counts import affected
 from aggregator.counts.tally import SAMPLES, Tally, Total, total_in_steps
-from aggregator.steps import Slowly
 
 Shares = dict[int, int]  # occurrences by machine id
 

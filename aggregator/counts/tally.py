@@ -15,10 +15,10 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly
 from aggregator.counts import affected
 from aggregator.redact import redact_text
-from aggregator.steps import Slowly
 
 NAMES = 4  # releases that a tally tells apart; as many environments
 NAME_BYTES = 48  # of a service, release or environment

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.counts.page import (
     FUTURE,
     PAGES,

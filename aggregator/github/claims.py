@@ -19,7 +19,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.upgrade.formats import upgrade_claim
+from aggregator.base.old_formats import upgrade_claim
 
 Kind = Literal["issue", "pull", "attempt"]  # what a claim gives the right to create
 State = Literal["creating", "released", "filed"]

@@ -5,7 +5,7 @@
 - `Rejected`: GitHub understood and refused. Trying the same again is useless.
 """
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
 
 # After one of these it is useless to continue with other tasks of the repository now.
 STOP = frozenset(

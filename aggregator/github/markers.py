@@ -10,7 +10,7 @@ import hmac
 import re
 from itertools import islice
 
-from aggregator.upgrade.formats import former_event
+from aggregator.base.old_formats import former_event
 
 _ISSUE = re.compile(  # f80939c wrote `root`
     r"<!-- error-aggregator:1 repository=([!-~]+) (?:group|root)=([!-~]+) generation=([0-9]{1,9})"

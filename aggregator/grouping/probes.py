@@ -3,20 +3,14 @@
 Such values are called free. A probe signs the record again with test values. Short, medium and long test values reveal
 every rule that keeps a value or counts its characters. No probe reveals a rule about one special value, such as
 `[Errno 28]`, so the positions where such rules apply are never free. If you add a rule of that sort, extend
-`_find_places`, or `_TELLING` in `aggregator.shapes`.
+`_find_places`, or `_TELLING` in `aggregator.base.shapes`.
 """
 
 import re
 
 from msgspec.structs import replace
 
-from aggregator.grouping.patterns.statement import read_statement
-from aggregator.machines.wordings import match_wording
-from aggregator.output.http_status import PHRASES, has_phrase, is_labelled
-from aggregator.records.record import BadRecord, ErrorRecord, complete
-from aggregator.records.severity import severity_of
-from aggregator.redact.assignments import NEEDLES, may_name_secret
-from aggregator.shapes import (
+from aggregator.base.shapes import (
     BREAK,
     DECIMAL,
     DIGITS,
@@ -28,11 +22,17 @@ from aggregator.shapes import (
     Freedom,
     Shape,
 )
+from aggregator.base.steps import Slowly
+from aggregator.grouping.patterns.statement import read_statement
+from aggregator.machines.wordings import match_wording
+from aggregator.output.http_status import PHRASES, has_phrase, is_labelled
+from aggregator.records.record import BadRecord, ErrorRecord, complete
+from aggregator.records.severity import severity_of
+from aggregator.redact.assignments import NEEDLES, may_name_secret
 from aggregator.signature.cause import find_cause
 from aggregator.signature.message import READ
 from aggregator.signature.s1 import WHOLE_MESSAGES
 from aggregator.signature.source import find_formats
-from aggregator.steps import Slowly
 
 RESERVED = 48  # If the source lines of a record name more values than this, no value is free.
 

@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.times import DAY
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github.calls import Elapsed, ListIssues, Steps, ask
@@ -30,9 +32,7 @@ from aggregator.issues.patterns.pattern_issue import release_declined, reopen_ol
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.text.late_trace import add_traces
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.reason import Reason
 from aggregator.state import SharedState
-from aggregator.times import DAY
 
 FEWEST_UPDATES = 5  # that a run makes although its time is over
 

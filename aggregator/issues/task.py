@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from aggregator import limits
-from aggregator.reason import Reason
+from aggregator.base import limits
+from aggregator.base.reason import Reason
 
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
     from aggregator.github.calls import Issue

@@ -4,14 +4,14 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
+from aggregator.base.times import DAY
 from aggregator.counts.facets import select_days, select_sums
 from aggregator.counts.history import KEPT_DAYS, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.sums import Sum, add_sums
 from aggregator.counts.tally import ServiceFilter, Tally, Total, combine
 from aggregator.state.cover import Cover
-from aggregator.steps import Slowly
-from aggregator.times import DAY
 
 JOB_LOOKBACK = KEPT_DAYS * DAY  # seconds that count for an error that ended its program
 TOGETHER = 900  # seconds within which the errors of an outage begin

@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.base.steps import Slowly
+from aggregator.base.times import DAY
 from aggregator.counts.facets import Excluding, Facet, guess_facets, select_sums
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
@@ -20,8 +22,6 @@ from aggregator.state.cover import Cover
 from aggregator.state.lookups import find_newest_name, pattern_of
 from aggregator.state.outages import cover_of, is_outage, members_of, outage_of, outage_title
 from aggregator.state.patterns import is_pattern
-from aggregator.steps import Slowly
-from aggregator.times import DAY
 
 
 class _Known(NamedTuple):

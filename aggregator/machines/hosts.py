@@ -5,7 +5,7 @@ An error comes from another host if both its boot id and its host name differ fr
 
 import msgspec
 
-from aggregator.text import UNREADABLE
+from aggregator.base.text import UNREADABLE
 
 
 class RanOn(msgspec.Struct, frozen=True, gc=False):

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
 from typing import NamedTuple, TypeVar
 
+from aggregator.base.steps import Slowly
+from aggregator.base.times import DAY, HOUR
 from aggregator.counts.facets import Facet, count_facets, guess_facets
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.trend import parts_of
 from aggregator.knowledge.totals import Knowledge
-from aggregator.steps import Slowly
-from aggregator.times import DAY, HOUR
 
 T = TypeVar("T")
 

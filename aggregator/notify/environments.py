@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterable, Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import Excluding, Facet, count_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Sum
@@ -22,7 +23,6 @@ from aggregator.schedules.entries import is_job
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import PREFIX, lasting_outages
-from aggregator.steps import Slowly
 
 FEW = 5  # environments
 REMEMBERED = 2_000  # pairs of environment and chat, for one outage; then it makes no more news

@@ -10,19 +10,19 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
+from aggregator.base.text import how_often, plural, rfc3339
 from aggregator.counts.facets import Facet, count_facets
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.outages.finding import FEWEST, QUIET
 from aggregator.knowledge.periods import TOGETHER
 from aggregator.knowledge.totals import Knowledge, possible_facets, signatures_of
 from aggregator.notify.events import FIRST, SERVICES, Event, harmless, with_facets
-from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import PREFIX
-from aggregator.steps import Slowly
-from aggregator.text import how_often, plural, rfc3339
 
 READS = 25  # errors of one cause whose sums are read in a second, on average
 

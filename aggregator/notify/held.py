@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
+from aggregator.base.steps import Slowly
 from aggregator.issues.due.verdict import find_hold
 from aggregator.issues.life.endings import last_seen
 from aggregator.knowledge.totals import Knowledge, Policy, signatures_of
-from aggregator.steps import Slowly
 
 MOST = 1_000  # errors that wait; further held errors are not announced when they are released
 LOOK = 60.0  # seconds between two looks at a held error that has not occurred again

@@ -4,13 +4,13 @@ from collections.abc import Container
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
+from aggregator.base.text import clock_time
 from aggregator.issues.due.verdict import judge
 from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.notify.events import FILED, FIRST, REGRESSION, Event, describe, harmless
-from aggregator.reason import Reason
 from aggregator.state.jobs import ScheduledJob
-from aggregator.steps import Slowly
-from aggregator.text import clock_time
 
 SILENCED = (Reason.MUTED, Reason.NOT_PLANNED)
 

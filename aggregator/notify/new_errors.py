@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import Facet
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.outages.finding import FEWEST
@@ -21,7 +22,6 @@ from aggregator.state.outages import (
     returned_at,
 )
 from aggregator.state.patterns import is_pattern
-from aggregator.steps import Slowly
 
 FRESH = 600.0  # seconds; an error that another part of the fleet counted earlier is not new
 

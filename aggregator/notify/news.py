@@ -7,6 +7,9 @@ return that was announced. So it does not matter which node sees it first, or ho
 from collections.abc import Container, Iterator
 from typing import NamedTuple
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
+from aggregator.base.text import join_with_and, rfc3339
 from aggregator.issues.due.verdict import Verdict, find_hold, judge
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.life.filed import find_closing
@@ -26,13 +29,10 @@ from aggregator.notify.environments import Arrival
 from aggregator.notify.events import FIRST, REGRESSION, SERVICES, Event, harmless
 from aggregator.notify.misses import SILENCED, choose_kind
 from aggregator.notify.new_errors import FRESH
-from aggregator.reason import Reason
 from aggregator.state import Decision, SharedState, issue_subject, joined, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.news import NO_REPOSITORY, Announcement
 from aggregator.state.outages import is_outage, returned_at
-from aggregator.steps import Slowly
-from aggregator.text import join_with_and, rfc3339
 
 # Other events have the words of their reason.
 WORDS = {Reason.REOPENING: "occurred again after its issue was closed"}

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import guess_facets
 from aggregator.knowledge.totals import Knowledge
 from aggregator.state.lookups import rules_of
-from aggregator.steps import Slowly
 
 TURN = 100  # errors; more than a notification holds
 

@@ -2,7 +2,7 @@
 
 Each topic begins with its first file:
 
-- from bytes to a program's lines: lines, decoding, wrappers, prefixes
+- from bytes to a program's lines: lines, wrappers, prefixes
 - level and message: log_line, levels, formats, structured, kernel, databases, http_status
 - evidence of a broken machine: kernel_faults, disk_space
 - stack traces: traces, raised, statement, exception_objects, dask

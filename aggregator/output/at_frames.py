@@ -2,7 +2,7 @@
 
 import re
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output import dotnet, java, javascript
 from aggregator.output.noise import is_other
 from aggregator.output.raised import AT, BEFORE, Frame, Raised, Read, reverse_frames, split_type

@@ -7,7 +7,7 @@ The names can still differ if the logger omits source lines or causes.
 
 from typing import Any, cast
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output.raised import CAUSE, CONTEXT
 
 Object = dict[str, Any]

@@ -2,7 +2,7 @@
 
 import re
 
-from aggregator.output.decoding import UTF16, OutputDecoder, choose_encoding
+from aggregator.base.decoding import UTF16, OutputDecoder, choose_encoding
 from aggregator.output.line_ends import ESCAPES, LineEnds
 
 LINE_BYTES = 64 * 1024  # the rest of a line is dropped; a line of JSON may hold a whole stack trace

@@ -8,7 +8,7 @@ the library gives it.
 
 import re
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output import cpp, faulthandler, ray
 from aggregator.output.noise import is_closing, is_other
 from aggregator.output.raised import (

@@ -3,7 +3,7 @@
 import re
 from typing import Literal, NamedTuple
 
-from aggregator import limits
+from aggregator.base import limits
 
 BEFORE = 20  # lines before the first frame in which a message usually begins
 AT = re.compile(r"^\s{1,40}at (?=\S)")

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, takewhile
 from typing import NamedTuple
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output import (
     at_frames,
     cpp,

@@ -8,10 +8,10 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from aggregator.base.text import plural
 from aggregator.records.fields import Map, as_map
 from aggregator.records.hangs import is_hang, is_timeout
 from aggregator.records.record import ErrorRecord
-from aggregator.text import plural
 
 # An issue mentions a resource only from these values on.
 FULL_DISK_PERCENT = 95

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output.levels import read_level
 from aggregator.output.structured import read_object, read_structured
 from aggregator.records.fields import Map, as_long_text, as_map, as_maps, as_text, drop_empty

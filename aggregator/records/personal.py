@@ -5,9 +5,9 @@ They are no part of the record, so only an occurrence can have them.
 
 import msgspec
 
+from aggregator.base.steps import Slowly
 from aggregator.records.fields import Map, as_long_text, as_map, as_text, drop_empty
 from aggregator.redact import redact_context_in_steps
-from aggregator.steps import Slowly
 
 USER_HASH = "user hash"
 BODY_BYTES = 4 * 1024

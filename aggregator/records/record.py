@@ -18,12 +18,12 @@ from typing import Annotated, Any, Literal, NamedTuple, Self
 import msgspec
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.output.raised import flatten
 from aggregator.output.ray import shorten_message
 from aggregator.records.fields import as_long_text
 from aggregator.records.typed import tidy
-from aggregator.text import UNREADABLE, brief
 
 Severity = Literal["low", "medium", "high", "critical"]
 Link = Literal["", "cause", "context", "member"]

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.records.facts import select_machine_facts, select_versions
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.redact import (
@@ -23,7 +24,6 @@ from aggregator.redact import (
     redact_value,
 )
 from aggregator.redact.sql import mask_sql, mask_sql_lines
-from aggregator.steps import Slowly
 
 T = TypeVar("T", bound=msgspec.Struct)
 

@@ -21,7 +21,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.counts.release_names import trim_release
 from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.records.breadcrumbs import label_breadcrumb

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_text, drop_empty
 from aggregator.records.generated_code import is_compiled_or_generated
 from aggregator.records.record import MESSAGE, ErrorRecord, Frame

@@ -2,7 +2,7 @@
 
 import re
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_text, tags_of
 
 _VARIABLE = re.compile(r"\A\{\{\s*+([^\s{}]++)\s*+\}\}\Z")

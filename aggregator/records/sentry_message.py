@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output.dask import restore_traceback
 from aggregator.output.http_status import find_status
 from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_text

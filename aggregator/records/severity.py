@@ -11,7 +11,7 @@ the program was already handling it. Names decide instead of classes, because ot
 
 import re
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.records.record import ErrorRecord, Severity, bare_name
 
 # Somebody asked the program to stop.

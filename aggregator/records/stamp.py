@@ -14,8 +14,8 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator import __version__
+from aggregator.base.text import UNREADABLE
 from aggregator.records.record import ErrorRecord
-from aggregator.text import UNREADABLE
 
 DAY_MS = 86_400_000
 LATE_MS = 60_000  # a line may be so much younger than its record

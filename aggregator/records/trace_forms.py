@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator
 from itertools import groupby
 from typing import NamedTuple
 
+from aggregator.base.text import plural
 from aggregator.output.raised import CAUSE, CONTEXT
 from aggregator.records.languages import PYTHON
 from aggregator.records.record import MESSAGE, ErrorRecord, Frame, Link
-from aggregator.text import plural
 
 
 class FoldedFrame(Frame, frozen=True):

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 
 Fields = Annotated[dict[str, msgspec.Raw], msgspec.Meta(max_length=64)]
 

@@ -18,9 +18,9 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from itertools import chain
 
+from aggregator.base.steps import Slowly
 from aggregator.redact.complaints import explains
 from aggregator.redact.shapes import REDACTED, lazy_pattern
-from aggregator.steps import Slowly
 
 Match = re.Match[str]
 Span = tuple[int, int]  # start and end in a text

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from aggregator.base.steps import Slowly, finish
 from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
 from aggregator.redact.needles import is_plain
 from aggregator.redact.public import hide_personal
 from aggregator.redact.quoted import hide_quoted_values
 from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
-from aggregator.steps import Slowly, finish
 
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")

@@ -9,13 +9,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from urllib.parse import quote, quote_plus, unquote
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly, finish
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
 from aggregator.redact.complaints import is_complaint
 from aggregator.redact.needles import is_plain
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.redact.text import QUOTES, hide_options, redact_text, redact_text_in_steps
-from aggregator.steps import Slowly, finish
 
 TYPE_CHECKING = False  # importing `typing` would take longer than everything else here
 if TYPE_CHECKING:

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.trend import Part
 from aggregator.grouping.callers.listing import name_callers, sort_by_caller
 from aggregator.knowledge.deploys.baseline import Baseline
@@ -13,7 +14,6 @@ from aggregator.releases.rising import Surge, find_surge
 from aggregator.state import kinds
 from aggregator.state.callers import is_by_person
 from aggregator.state.lookups import is_merged_by_person
-from aggregator.steps import Slowly
 
 
 class ChangedCaller(NamedTuple):

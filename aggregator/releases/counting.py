@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import count_facets
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import Part, Scope, parts_of
@@ -10,7 +11,6 @@ from aggregator.knowledge.deploys.baseline import Baseline
 from aggregator.knowledge.deploys.releases import UNNAMED
 from aggregator.knowledge.totals import Knowledge, signatures_of
 from aggregator.state.lookups import rules_of
-from aggregator.steps import Slowly
 
 Selected = list[tuple[Part, int]]  # Each part has the number of its occurrences that were asked for.
 

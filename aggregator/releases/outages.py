@@ -16,6 +16,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import IntEnum
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.sums import Sum
 from aggregator.counts.trend import Part
 from aggregator.issues.outages.finding import FEWEST, find_beginning
@@ -28,7 +29,6 @@ from aggregator.signature.cause import is_external
 from aggregator.state import canonical, kinds
 from aggregator.state.cover import Cover
 from aggregator.state.outages import PREFIX, all_outages, members_of
-from aggregator.steps import Slowly
 
 
 class Blame(IntEnum):

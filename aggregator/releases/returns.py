@@ -10,6 +10,7 @@ first error after the issue was closed.
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
+from aggregator.base.reason import Reason
 from aggregator.counts.tally import OTHER, Tally
 from aggregator.issues.life.endings import Progress
 from aggregator.issues.triage.lookups import find_log, find_resolution
@@ -19,7 +20,6 @@ from aggregator.knowledge.deploys.releases import Span, find_spans
 from aggregator.knowledge.deploys.running import FirstStarts, find_earlier_commits, list_first_starts
 from aggregator.knowledge.deploys.versions import find_lower_releases
 from aggregator.knowledge.totals import Knowledge, find_closing, signatures_of
-from aggregator.reason import Reason
 from aggregator.state import SharedState, joined, kinds
 from aggregator.state.returns import KEPT_RETURNS, ReleaseReturn
 

@@ -7,6 +7,7 @@ changes, and writes again if the decision lacks one of them.
 from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 
+from aggregator.base.times import DAY
 from aggregator.releases.witnesses import describe_run, with_report, with_run
 from aggregator.state.runs import (
     LEASE,
@@ -18,7 +19,6 @@ from aggregator.state.runs import (
     WitnessedRun,
     join_releases,
 )
-from aggregator.times import DAY
 
 MOST_SERVICES = 1_000  # A service counts once for each of its environments.
 RACE_SECONDS = 10  # Changes within this time count as concurrent.

@@ -6,7 +6,8 @@ from hashlib import blake2b
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import rfc3339
 from aggregator.counts.history import History
 from aggregator.counts.tally import Total
 from aggregator.records.record import ErrorRecord
@@ -14,7 +15,6 @@ from aggregator.schedules.plans import MOST_JOBS, Expected, describe_plan, expec
 from aggregator.signature import sign
 from aggregator.signature.cause import JOB_FINGERPRINT
 from aggregator.state.jobs import Miss, ScheduledJob
-from aggregator.text import rfc3339
 
 SEVERITY = "high"
 # seconds in which check-ins and counts from spools, light nodes and neighbours reach a node

@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.times import DAY, SECONDS, may_be_months, read_duration
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.jobs import Plan
-from aggregator.times import DAY, SECONDS, may_be_months, read_duration
 
 MOST_JOBS = 1000  # that a fleet watches
 LEAST_GRACE = 600  # seconds, unless the user sets one

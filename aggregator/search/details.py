@@ -6,11 +6,11 @@ from typing import Any, cast
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly
+from aggregator.base.text import UNREADABLE
 from aggregator.redact import make_private_in_steps, redact_context_in_steps
 from aggregator.search.query import read_pair
-from aggregator.steps import Slowly
-from aggregator.text import UNREADABLE
 
 ANY = "*"  # as the value of a tag
 # All errors of a process share these, so only a tag such as `python:3.12.4` finds them.

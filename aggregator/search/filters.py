@@ -6,7 +6,7 @@ The help of the command line loads this file, so it may import only the standard
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from aggregator import limits
+from aggregator.base import limits
 
 STATES = {
     "below-threshold": "has not occurred often enough to get an issue",

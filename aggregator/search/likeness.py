@@ -10,10 +10,10 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.words import OPEN_END
 from aggregator.search.paste import VALUE, Paste, mask, restore_title
 from aggregator.state.patterns import Pattern
-from aggregator.steps import Slowly
 
 WHOLE_WORDS = 2  # that a whole message needs beside its values, so `order 48213` is none
 INNER_WORDS = 3  # likewise, a message among other words

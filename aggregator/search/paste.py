@@ -4,6 +4,7 @@ import re
 from typing import NamedTuple
 from unicodedata import normalize
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.words import mask_title
 from aggregator.output.entries import read_head
 from aggregator.output.line_ends import split_lines
@@ -18,7 +19,6 @@ from aggregator.signature.message import READ
 from aggregator.signature.s1 import digest
 from aggregator.signature.title import make_title
 from aggregator.state.outages import PREFIX
-from aggregator.steps import Slowly
 
 VALUE = "0"  # stands for one value, or several in a row
 ENDS = 4  # of many messages, lines or types, only so many at each end are read

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from itertools import takewhile
 from typing import NamedTuple
 
+from aggregator.base.text import BREAK
 from aggregator.search.filters import ERROR_FILTERS
-from aggregator.text import BREAK
 
 FILTERS = tuple(name for name, each in ERROR_FILTERS.items() if each.in_text)
 WORDS = 12  # a text with more was pasted, not typed

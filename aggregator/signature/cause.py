@@ -18,6 +18,7 @@ record.
 import re
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.output.disk_space import says_disk_is_full
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
@@ -34,7 +35,6 @@ from aggregator.signature.s1 import (
     template_of,
     type_of,
 )
-from aggregator.steps import Slowly
 
 JOB_FINGERPRINT = "scheduled-job"  # its first part. A missed run has no known cause
 HASH_BYTES = 8

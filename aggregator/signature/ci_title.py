@@ -7,9 +7,9 @@ repository, and say what failed. So this title masks nothing, and is redacted as
 import re
 from functools import lru_cache
 
+from aggregator.base.text import one_line
 from aggregator.redact import REDACTED, hide_queries, redact_strictly, redact_text
 from aggregator.signature.title import BYTES, COMMAND_CHARS, MESSAGE_CHARS
-from aggregator.text import one_line
 
 FAILED = " failed"  # ends the type of the record
 READ = 2_000  # characters of a message

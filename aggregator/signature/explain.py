@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
@@ -21,7 +22,6 @@ from aggregator.signature.s1 import (
 )
 from aggregator.signature.top_level import without_top_level
 from aggregator.signature.wrappers import with_worker_frames
-from aggregator.steps import finish
 
 RANKS = ("interpreter", "framework", "library", "program")
 

@@ -13,11 +13,11 @@ from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.records.record import ErrorRecord, Frame, bare_name
 from aggregator.redact.sql import mask_sql
 from aggregator.redact.text import redact_text_in_steps
 from aggregator.signature.message import make_template
-from aggregator.steps import Slowly
 
 _MODULE = re.compile(r"No module named ['\"]?(?P<name>[A-Za-z_][\w.\-]{0,200})['\"]?")
 _NODE_MODULE = re.compile(

@@ -25,6 +25,8 @@ from unicodedata import normalize
 
 import msgspec
 
+from aggregator.base.steps import Slowly, finish
+from aggregator.base.text import one_line
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import TITLE_BYTES, clip
 from aggregator.output.http_status import find_status
@@ -51,8 +53,6 @@ from aggregator.signature.wrappers import (
     unwrap_notebook,
     with_worker_frames,
 )
-from aggregator.steps import Slowly, finish
-from aggregator.text import one_line
 
 VERSION = "s1"
 CI_FINGERPRINT = "github-actions"  # its first part

@@ -11,6 +11,7 @@ wrapper's title would be cut before that message. A shortened title keeps a fina
 import re
 from functools import lru_cache
 
+from aggregator.base.text import one_line
 from aggregator.output.http_status import PHRASES, find_status
 from aggregator.redact import (
     REDACTED,
@@ -23,7 +24,6 @@ from aggregator.redact import (
 from aggregator.signature.message import FROM_MYSQL, SAID, Value, find_values, unquote
 from aggregator.signature.structures import find_words
 from aggregator.signature.values import N
-from aggregator.text import one_line
 
 BYTES = 120  # of a title
 MESSAGE_CHARS = 80

@@ -4,7 +4,7 @@ import re
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output import ray
 from aggregator.output.dask import read_repr
 from aggregator.output.line_ends import ESCAPES

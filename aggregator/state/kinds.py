@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict, 
 
 import msgspec
 
-from aggregator import limits
-from aggregator.rule import Rule
+from aggregator.base import limits
+from aggregator.base.rule import Rule
 from aggregator.state.aftermath import Aftermath
 from aggregator.state.callers import Caller
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary

@@ -3,9 +3,9 @@
 import re
 from unicodedata import normalize
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.rule import Rule
 from aggregator.counts.facets import Facet
-from aggregator.rule import Rule
 
 _LABEL = re.compile(r"(?<=failed: )(?:FAILED|FAIL:?|ERROR:|[Ee]rror:|E|>|●) ")
 _MASKS = {

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.times import seconds_since
+from aggregator.base.times import seconds_since
 from node.api.client import Client, Refused
 from node.api.schemas.errors import ErrorFilter, ErrorPage, ErrorRow
 

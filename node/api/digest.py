@@ -7,6 +7,9 @@ from typing import NamedTuple, get_args
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import rfc3339
+from aggregator.base.times import BadTimeError, seconds_since
 from aggregator.counts.catalog import chunks
 from aggregator.counts.facets import Facet
 from aggregator.counts.tally import OTHER
@@ -30,9 +33,6 @@ from aggregator.schedules.misses import total_of_miss
 from aggregator.state import kinds
 from aggregator.state.lookups import rules_of, runs_of
 from aggregator.state.outages import all_outages, has_lasted_until, is_outage
-from aggregator.steps import Slowly
-from aggregator.text import rfc3339
-from aggregator.times import BadTimeError, seconds_since
 from node.api.errors.index import ErrorIndex
 from node.api.errors.progress import ENDING
 from node.api.errors.queries import ErrorQueries

@@ -8,12 +8,12 @@ from contextlib import suppress
 
 import structlog
 
+from aggregator.base.text import rfc3339
 from aggregator.issues.creating.election import ranked
 from aggregator.notify.digest import PERIODS, find_due_start
 from aggregator.notify.events import DIGEST, Event, EventLine
 from aggregator.notify.routing import GENERAL
 from aggregator.state import kinds
-from aggregator.text import rfc3339
 from node.api.releases.readiness import why_not_ready
 from node.api.schemas.digest import Digest
 from node.api.services import Services

@@ -1,13 +1,13 @@
 """Lists and removes scheduled jobs. Every full node knows all of them."""
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import plural, rfc3339
 from aggregator.counts.tally import counted_name
 from aggregator.notify.misses import is_silenced
 from aggregator.schedules.misses import expect_next, find_problem
 from aggregator.schedules.plans import MOST_JOBS, describe_plan
 from aggregator.state import canonical
 from aggregator.state.jobs import ScheduledJob
-from aggregator.steps import Slowly
-from aggregator.text import plural, rfc3339
 from node.api.errors.index import UnknownNameError
 from node.api.reader import Reader
 from node.api.refusals import BadRequestError

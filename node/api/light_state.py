@@ -2,8 +2,8 @@
 
 import structlog
 
+from aggregator.base.text import plural
 from aggregator.cluster.light.trouble import BUSY
-from aggregator.text import plural
 from node.api.schemas.status import NOT_JOINED, Reloaded
 from node.api.services import LightServices
 from node.config import ConfigError

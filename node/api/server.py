@@ -25,9 +25,9 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.search.filters import ERROR_FILTERS
-from aggregator.steps import Slowly
-from aggregator.text import UNREADABLE, brief
 from node.api.errors.index import UnknownNameError
 from node.api.errors.search import BadFilterError
 from node.api.metrics import CONTENT_TYPE, CommonMetrics

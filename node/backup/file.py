@@ -17,8 +17,8 @@ from typing import IO, Any
 import msgspec
 
 from aggregator import __version__
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.counts.tally import Moment
-from aggregator.text import UNREADABLE, brief
 from node import identity, store
 from node.cluster import fleet_file
 from node.config import SetupError, given

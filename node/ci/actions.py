@@ -13,6 +13,9 @@ import trio
 from github import Github
 from github.Repository import Repository
 
+from aggregator.base.decoding import decode_text
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.ci.calls import (
     AnalyzeLog,
     ListAnnotations,
@@ -29,9 +32,6 @@ from aggregator.ci.runners import name_own_runner
 from aggregator.ci.runs import RED, Job, Run, Step
 from aggregator.github.calls import Call
 from aggregator.github.failures import NotSent, Rejected, lacks_permission
-from aggregator.output.decoding import decode_text
-from aggregator.reason import Reason
-from aggregator.text import rfc3339
 from node.ci.refs import read_ref
 from node.github.client import PER_PAGE, TIMEOUT, get
 from node.github.issues import ListPart, read_list, read_page, read_problem

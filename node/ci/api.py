@@ -5,12 +5,12 @@ from datetime import datetime
 
 import msgspec
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.ci.states.health import health_of, with_broken
 from aggregator.ci.states.shared import read_errors, read_summaries
-from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.ci import Summary, service_of
-from aggregator.text import rfc3339
 from node.api.reader import Reader
 from node.api.services import Services
 from node.ci.patterns import SIMPLIFY

@@ -5,8 +5,8 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+from aggregator.base.text import escape_controls
 from aggregator.ci.logs.patterns import Matcher, Pattern, read_named_patterns
-from aggregator.text import escape_controls
 from node.config.load import ConfigError, Loaded
 from node.config.small_file import read_small_file
 

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 import structlog
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import rfc3339
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.patterns import Matcher
 from aggregator.ci.states.health import describe_fall
@@ -25,7 +26,6 @@ from aggregator.notify.events import WORKFLOW, Event, with_facets
 from aggregator.records.sample import redact_in_steps
 from aggregator.state import kinds
 from aggregator.state.ci import Summary, service_of
-from aggregator.text import rfc3339
 from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 from node.ci.settings import run_address, scope_of
 from node.clock import run_in_slices, wait_beat

@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from aggregator.text import escape_controls
+from aggregator.base.text import escape_controls
 from node.api.client import Client, Refused, Unreachable
 from node.cli.encoding import escape_json
 from node.config import Loaded, Places, SetupError, load, places

@@ -5,7 +5,7 @@ from typing import Any
 
 import shtab
 
-from aggregator.limits import SEVERITIES
+from aggregator.base.limits import SEVERITIES
 from node.cli.app import make_full_parser
 from node.cli.command import Cli
 from node.config import SETTINGS

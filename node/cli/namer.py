@@ -2,12 +2,12 @@
 
 import msgspec
 
+from aggregator.base.steps import finish
 from aggregator.grouping.patterns.book import PatternBook
 from aggregator.grouping.patterns.index import StatementIndex
 from aggregator.grouping.patterns.learning import has_room, learn
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import decode
-from aggregator.steps import finish
 
 
 class Namer:

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.private_node.directory import has_private_node
 from aggregator.client.settings import read_variable
 from aggregator.redact import redact_text

@@ -9,8 +9,8 @@ import sys
 from collections.abc import Iterable, Sequence
 from itertools import zip_longest
 
+from aggregator.base.width import cut, display_width, pad, wrap_lines
 from node.api.words.answers import NAME, ago, literal, printable, safe, why
-from node.api.words.width import cut, display_width, pad, wrap_lines
 
 __all__ = [
     "BOLD",

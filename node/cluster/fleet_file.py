@@ -16,6 +16,8 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import UNREADABLE
 from aggregator.cluster.invitation import (
     Key,
     NetworkKey,
@@ -27,8 +29,6 @@ from aggregator.cluster.invitation import (
     trust_successors,
 )
 from aggregator.cluster.membership import Member, Roster, Verify, check_member, check_request
-from aggregator.reason import Reason
-from aggregator.text import UNREADABLE
 from node.identity import (
     MARKER_KEY,
     Identity,

@@ -12,6 +12,8 @@ from msgspec.msgpack import encode
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.cluster.handshake import PROTOCOL, Hello, decode_hello, read_refusal
 from aggregator.cluster.invitation import ADDRESSES, Token, make_key, merge_keys, write_token
 from aggregator.cluster.membership import (
@@ -22,8 +24,6 @@ from aggregator.cluster.membership import (
     request_admission,
     vouch,
 )
-from aggregator.reason import Reason
-from aggregator.text import rfc3339
 from node.cluster.fleet_file import (
     KEY_NAME,
     NAME,

@@ -16,10 +16,10 @@ from pathlib import Path
 import structlog
 import trio
 
+from aggregator.base.decoding import decode_text
+from aggregator.base.reason import Reason
 from aggregator.cluster.invitation import BadToken, Token
 from aggregator.cluster.light.trouble import add_other_addresses
-from aggregator.output.decoding import decode_text
-from aggregator.reason import Reason
 from node.clock import Clock, wait_beat
 from node.cluster import NetworkError, fleet_file
 from node.cluster.admission import INPUT_BYTES, ask_fleet, read_invitation

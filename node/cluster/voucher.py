@@ -15,9 +15,9 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.text import UNREADABLE
 from aggregator.cluster.membership import DEPTH, FLEET_KEY, vouch
 from aggregator.cluster.replica import Replica
-from aggregator.text import UNREADABLE
 from node.cluster.fleet_file import FleetFile, load_fleet_key
 from node.cluster.join import Ask
 from node.identity import IdentityError

@@ -15,10 +15,10 @@ from typing import Any, Literal, cast, get_origin
 
 import msgspec
 
+from aggregator.base.text import brief
+from aggregator.base.times import is_bare_number
 from aggregator.client.settings import SYSTEM_SPOOL, fallback_runtime_directory, read_variable, trim
 from aggregator.redact import REDACTED, redact_command, redact_text
-from aggregator.text import brief
-from aggregator.times import is_bare_number
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting, value_of
 from node.config.typed import BadFileError, clean_value, explain_line, read_saved_text
 from node.config.values import Duration, QuietDays, Secret, decode, to_toml

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal, NamedTuple, get_args
 from msgspec import Meta, Struct, field
 from msgspec.structs import fields
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.issues.task import FilingSettings
 from node.config.values import (
     ChatAddresses,

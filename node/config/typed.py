@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated, Any, Literal, cast, get_args, get_origin
 
+from aggregator.base.decoding import decode_text
 from aggregator.client.settings import NO, YES, trim
-from aggregator.output.decoding import decode_text
 from node.config.schema import (
     AnyPort,
     ChatName,

@@ -21,12 +21,12 @@ import structlog
 import trio
 from github import Github, GithubException
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call
 from aggregator.github.failures import Failure, NotSent, Rejected, lacks_permission
 from aggregator.issues.creating.election import Troubles
 from aggregator.issues.creating.refusals import Refusals
 from aggregator.issues.task import Outcome
-from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings

@@ -8,10 +8,10 @@ import anyio
 import msgspec
 from github import Github
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call
 from aggregator.github.failures import NotSent
 from aggregator.issues.code.calls import CompareCommits, GitObject, ReadBlame, ReadObjects
-from aggregator.reason import Reason
 from aggregator.state.provenance import LastChange
 from node.github.client import get
 from node.github.errors import GRAPHQL_ERROR

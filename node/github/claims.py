@@ -19,11 +19,11 @@ from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.github.calls import AdvanceClaim, CreateClaim, ReadClaim
 from aggregator.github.claims import Claim, read_claim, ref
 from aggregator.github.failures import CANNOT_WRITE, Failure, NotSent, Rejected, Unsure
-from aggregator.reason import Reason
-from aggregator.text import rfc3339
 from node.github.client import send
 from node.github.errors import read_graphql_refusal, says, text_of
 from node.github.repository import Session

@@ -32,8 +32,8 @@ from urllib3 import HTTPResponse, Retry
 from urllib3.connectionpool import ConnectionPool
 
 from aggregator import __version__
+from aggregator.base.reason import Reason
 from aggregator.github.failures import Failure, GraphQLLimited, NotSent
-from aggregator.reason import Reason
 from node.clock import Clock
 from node.github.errors import LONGEST_WAIT, Moved, failure_of
 from node.github.token import GitHubToken

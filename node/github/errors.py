@@ -22,6 +22,7 @@ import requests
 import urllib3.exceptions
 from github import GithubException
 
+from aggregator.base.reason import Reason
 from aggregator.github.failures import (
     Failure,
     LabelRejected,
@@ -30,7 +31,6 @@ from aggregator.github.failures import (
     Unsure,
     find_policy_remedy,
 )
-from aggregator.reason import Reason
 from aggregator.redact import redact_text
 
 LONGEST_TEXT = 400  # characters of GitHub's message that are kept

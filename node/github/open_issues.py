@@ -6,10 +6,10 @@ import anyio
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Issue
 from aggregator.github.failures import NotSent
 from aggregator.issues.same_bug.open_issues import BODY_CHARS, PAGES, ListOpenIssues
-from aggregator.reason import Reason
 from node.github.issues import NEWEST_FIRST, WireIssue, issue_of, read_list
 from node.github.repository import Session
 

@@ -18,10 +18,10 @@ import trio
 from github import Github
 from github.Repository import Repository
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import ReadRights, Rights
 from aggregator.github.failures import Rejected
 from aggregator.issues.text.source import Tree
-from aggregator.reason import Reason
 from node.clock import Clock
 from node.github.client import GitHubClient, Lane, get
 from node.github.errors import Moved

@@ -13,8 +13,8 @@ from urllib.parse import urlencode, urlsplit
 import msgspec
 from github.Requester import Requester
 
+from aggregator.base.text import truncate
 from aggregator.redact import REDACTED, hide_queries, redact_public
-from aggregator.text import truncate
 from node.github.errors import failure_of
 from node.github.token import GitHubToken
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.callers.correcting import correct_caller
 from aggregator.grouping.callers.joining import join_callers
 from aggregator.grouping.callers.mistakes import MistakeIndex, read_mistake
@@ -18,7 +19,6 @@ from aggregator.signature.s1 import VERSION, Description
 from aggregator.state import Decision, canonical, kinds
 from aggregator.state.callers import is_join
 from aggregator.state.lookups import callers_by_key, callers_of, list_merges
-from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices
 from node.grouping.patterns.service import PatternService
 from node.store.sample_feed import Listed

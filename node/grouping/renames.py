@@ -17,6 +17,7 @@ from typing import NamedTuple
 import structlog
 import trio
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.release_names import counted_release
 from aggregator.grouping.renames.call_paths import CallPath, CallPathIndex, read_call_path
 from aggregator.grouping.renames.ending import end_wrong_link
@@ -27,7 +28,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import VERSION, Description
 from aggregator.state import Decision, kinds
 from aggregator.state.lookups import list_upgraded_names
-from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices, wait_beat
 from node.grouping.callers import OVERDUE, PATIENCE, CallerJoiner
 from node.grouping.patterns.service import PatternService

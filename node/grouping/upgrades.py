@@ -8,6 +8,7 @@ from itertools import chain
 
 import structlog
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.catalog import chunks
 from aggregator.grouping.renames.upgrades import (
     correct_links,
@@ -19,7 +20,6 @@ from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.records.stamp import read_stamp
 from aggregator.state import Decision, kinds
-from aggregator.steps import Slowly
 from node.clock import run_in_slices
 from node.store.sample_feed import Listed
 from node.store.state import Facts, StateStore

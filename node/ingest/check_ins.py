@@ -5,7 +5,8 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.counts.tally import counted_name
 from aggregator.records.record import BadRecord
 from aggregator.redact import redact_text
@@ -13,7 +14,6 @@ from aggregator.schedules import check_schedule
 from aggregator.schedules.plans import MOST_JOBS
 from aggregator.schedules.timers import explain_reading, translate_timer
 from aggregator.state.check_ins import CheckIn
-from aggregator.text import UNREADABLE, brief
 from node.ingest.messages import Answer
 
 Text = Annotated[str, msgspec.Meta(max_length=limits.NAME_CHARS)]

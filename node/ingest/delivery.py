@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.counts.tally import Seen
 from aggregator.records.fields import Map
 from aggregator.records.record import ErrorRecord

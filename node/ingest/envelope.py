@@ -18,7 +18,7 @@ from urllib.parse import unquote
 import msgspec
 import trio
 
-from aggregator.text import UNREADABLE
+from aggregator.base.text import UNREADABLE
 from node.http_server import BadRequest, Request
 
 # The extra `light` lacks Brotli, but then the port for SDKs stays closed.

@@ -15,7 +15,8 @@ import msgspec
 import structlog
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import UNREADABLE
 from aggregator.client.disks import is_out_of_space, measure_fullest_disk
 from aggregator.counts.page import window_at
 from aggregator.counts.tally import Seen
@@ -24,7 +25,6 @@ from aggregator.machines.hosts import read_ran_on
 from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.reporters.foreign import ThisMachine
-from aggregator.text import UNREADABLE
 from node.clock import Clock
 from node.store import Store, StoreError, Trouble
 from node.store.counts import CountStore

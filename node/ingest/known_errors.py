@@ -16,7 +16,9 @@ from typing import Generic, NamedTuple, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.shapes import Freedom, Shape
+from aggregator.base.steps import Slowly, finish
 from aggregator.counts.affected import pack
 from aggregator.counts.release_names import trim_release
 from aggregator.counts.tally import Key, Seen, counted_name
@@ -30,9 +32,7 @@ from aggregator.records.record import (
     decode_as_sent,
 )
 from aggregator.records.severity import severity_of
-from aggregator.shapes import Freedom, Shape
 from aggregator.signature.cause import find_cause
-from aggregator.steps import Slowly, finish
 from node.clock import Slice
 from node.grouping.patterns.naming import Naming
 from node.identity import UNKNOWN_USER

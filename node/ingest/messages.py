@@ -6,10 +6,10 @@ from typing import Any
 
 import msgspec
 
-from aggregator import limits, shapes
+from aggregator.base import limits, shapes
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.records.record import REPEAT_BYTES, BadRecord, Head
 from aggregator.records.typed import BOM, tidy
-from aggregator.text import UNREADABLE, brief
 
 LENGTH = struct.Struct(">I")
 JSON_STARTS = b"{ \t\r\n" + BOM[:1]  # no frame and no map of MessagePack begins with one of these bytes
@@ -25,7 +25,7 @@ class Sent(Head, frozen=True, kw_only=True, gc=False):
     dropped: int = 0  # errors that the program dropped since it last said so
     # Unix seconds. The record does not count if another reporter has sent the same error since then.
     unless_since: float = 0.0
-    shape: msgspec.Raw = msgspec.Raw()  # a version of `aggregator.shapes`; anything else is ignored
+    shape: msgspec.Raw = msgspec.Raw()  # a version of `aggregator.base.shapes`; anything else is ignored
     counted: bool = False  # with `unless_since`: it counts nothing, and only makes a recent error worse
 
     def asks_shape(self, json: bool) -> bool:

@@ -14,7 +14,9 @@ from functools import partial
 import structlog
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly
+from aggregator.base.text import one_line
 from aggregator.machines.hosts import read_ran_on
 from aggregator.occurrences.allowance import Allowance
 from aggregator.occurrences.occurrence import SERIALS, make_id, make_occurrence, move_to_host
@@ -24,8 +26,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.redact import make_private
 from aggregator.reporters.foreign import ThisMachine
 from aggregator.state.erasures import Erasures, milliseconds
-from aggregator.steps import Slowly
-from aggregator.text import one_line
 from node.clock import PAUSE, Slice
 from node.config.live import LiveSettings
 from node.ingest.known_errors import GENERATION, Generations

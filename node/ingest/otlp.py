@@ -10,7 +10,7 @@ from typing import NamedTuple
 import trio
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.records.fields import Map
 from aggregator.records.otlp import find_events, read_attributes, read_exception
 from aggregator.records.personal import read_otlp_request

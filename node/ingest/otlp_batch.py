@@ -10,10 +10,10 @@ from typing import Any, Literal, NamedTuple
 
 import msgspec
 
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.records.fields import Map
 from aggregator.records.otlp import BODY_FIELDS, read_attributes
 from aggregator.records.typed import BOM
-from aggregator.text import UNREADABLE, brief
 from node.http_server import BadRequest
 from node.ingest.envelope import EVENT_BYTES
 from node.ingest.sentry import decode_map, repair_characters

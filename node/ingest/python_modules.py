@@ -10,7 +10,7 @@ from collections import defaultdict
 
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.reporters.python_names import name_module
 
 PATIENCE = 2.0  # seconds; the sender chooses the paths, and a file system may hang

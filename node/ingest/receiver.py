@@ -23,9 +23,9 @@ from typing import NamedTuple
 import structlog
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import UNREADABLE
 from aggregator.records.record import BadRecord, not_a_record
-from aggregator.text import UNREADABLE
 from node.clock import Slice, wait_beat
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.defences.descriptors import call_with_alarms

@@ -6,10 +6,10 @@ unreadable.
 
 from typing import Any
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import UNREADABLE
 from aggregator.records.record import BadRecord, not_a_record
 from aggregator.records.typed import BOM
-from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.check_ins import read_check_in

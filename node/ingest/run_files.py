@@ -15,12 +15,12 @@ from pathlib import Path
 
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.times import DAY
 from aggregator.client.deployment.run_file import READ_FLAGS, is_locked, read_boot, remove_unless_locked
 from aggregator.counts.release_names import counted_release
 from aggregator.counts.tally import counted_name
 from aggregator.state.runs import Program
-from aggregator.times import DAY
 from node.clock import Clock
 from node.identity import user_behind
 from node.ingest.spool import SHARED

@@ -24,6 +24,7 @@ import msgspec
 import structlog
 import trio
 
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.counts.tally import Seen
 from aggregator.output.wrapped import RECENT, RecentFailures
 from aggregator.records.fields import as_map, as_text
@@ -31,7 +32,6 @@ from aggregator.records.personal import read_sentry_request
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import HeadReader, count_dropped, hash_causes, read_event
 from aggregator.records.severity import severity_of
-from aggregator.text import UNREADABLE, brief
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.backlog import BODY_BYTES, Backlog

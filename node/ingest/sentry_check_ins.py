@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.records.fields import Map, as_map, as_text, drop_empty
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.records.sentry import read_event

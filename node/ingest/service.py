@@ -10,7 +10,7 @@ from pathlib import Path
 import structlog
 import trio
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.counts.tally import Seen
 from aggregator.records.record import ErrorRecord
 from node.clock import Clock

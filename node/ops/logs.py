@@ -12,8 +12,8 @@ from typing import Any, TextIO, cast
 
 import structlog
 
+from aggregator.base.text import escape_controls
 from aggregator.redact import redact_text, redact_value
-from aggregator.text import escape_controls
 from node.clock import Clock
 
 log = structlog.get_logger("node")

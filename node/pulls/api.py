@@ -2,6 +2,7 @@
 
 import trio
 
+from aggregator.base.text import rfc3339
 from aggregator.knowledge.totals import known_total
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.pulls.causes.report import list_groups, make_report, proven_causes
@@ -15,7 +16,6 @@ from aggregator.pulls.proposing.restraint import records, why_off, why_rest
 from aggregator.pulls.reverts.reverted import read_outcome
 from aggregator.state import SharedState, kinds
 from aggregator.state.declaration import Change
-from aggregator.text import rfc3339
 from node.api.errors.index import ErrorIndex
 from node.api.reader import Reader
 from node.api.refusals import BadRequestError, check_further

@@ -5,11 +5,11 @@ from collections.abc import Callable
 
 import structlog
 
+from aggregator.base.text import escape_controls, prose
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.patterns import Matcher, Pattern
 from aggregator.pulls.causes.own import describe_category, match_category
 from aggregator.records.record import ErrorRecord
-from aggregator.text import escape_controls, prose
 from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 from node.config.load import ConfigError, Loaded
 

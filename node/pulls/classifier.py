@@ -8,9 +8,9 @@ from pathlib import Path
 
 import msgspec
 
+from aggregator.base.text import UNREADABLE
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Model
-from aggregator.text import UNREADABLE
 from node.config import SetupError
 
 FILE = "classifier.json"

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection
 
+from aggregator.base.times import DAY
 from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.state import SharedState, kinds
-from aggregator.times import DAY
 from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.ci.patterns import find_patterns_file, load_patterns

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import trio
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import plural
 from aggregator.github.calls import EditIssue
 from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadPull
 from aggregator.pulls.fix import Change
-from aggregator.reason import Reason
-from aggregator.text import plural
 from node.ops.live.scratch import Mismatch, Scratch, Skip, Step, expect
 from node.ops.live.steps import CONTENTS, TEXT, read_repository
 from node.pulls.github.files import MODES, compare_archive, list_tree

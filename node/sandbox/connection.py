@@ -8,11 +8,11 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.pulls.checks.comparison import CheckRun
 from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.fix import Change, Checked, Fix, Load
-from aggregator.text import UNREADABLE, brief
 from node.sandbox.start import SandboxError
 
 MIB = 1024**2

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call, OldFile
 from aggregator.github.failures import NotSent
 from aggregator.issues.code.calls import ReadBlame
@@ -15,7 +16,6 @@ from aggregator.pulls.calls import ListPatches, Patch
 from aggregator.pulls.files.attributes import Attributes, is_attributes
 from aggregator.pulls.files.tags import write_tag_header
 from aggregator.pulls.fix import COMMITS
-from aggregator.reason import Reason
 from aggregator.state.provenance import LastChange
 from node.sandbox.check import MAX_ENTRIES, MAX_UNPACKED, TOO_LARGE
 from node.sandbox.inside.files import IGNORED

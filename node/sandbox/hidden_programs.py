@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 from node.sandbox.start import find_pythons
 
 # Under systemd, a hidden directory is not missing, but forbidden.

@@ -6,9 +6,9 @@ from functools import partial
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.commands import Command
 from aggregator.ci.logs.own_commands import OWN
 from aggregator.ci.workflows import is_workflow
-from aggregator.commands import Command
 from aggregator.pulls.checks.comparison import (
     CheckRun,
     compare_failures,

@@ -12,6 +12,7 @@ from importlib import resources
 from itertools import groupby
 from typing import Any, NamedTuple, cast
 
+from aggregator.base.text import brief
 from aggregator.ci.workflows import (
     TAGS,
     Keys,
@@ -22,7 +23,6 @@ from aggregator.ci.workflows import (
     read_typed,
 )
 from aggregator.pulls.fix import Change
-from aggregator.text import brief
 
 
 class _Fault(NamedTuple):

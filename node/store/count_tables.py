@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from msgspec.msgpack import Decoder, encode
 
+from aggregator.base.text import UNREADABLE
 from aggregator.counts.archive import CountArchive, PageRank
 from aggregator.counts.day import Day, DayKey, Row, as_day, as_row
 from aggregator.counts.history import History
@@ -18,7 +19,6 @@ from aggregator.counts.sightings import Sighting
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Shares, Sum, machine_id
 from aggregator.counts.tally import Total
-from aggregator.text import UNREADABLE
 from node.store import month_tables
 from node.store.database import StoreError, Trouble
 from node.store.store import Operation, Store

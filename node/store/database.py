@@ -19,7 +19,7 @@ import structlog
 from msgspec.msgpack import decode, encode
 
 from aggregator import __version__
-from aggregator.text import UNREADABLE
+from aggregator.base.text import UNREADABLE
 from node.upgrade.migrations import MIGRATIONS, remove_strict
 
 log = structlog.get_logger("store")

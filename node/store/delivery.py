@@ -7,13 +7,13 @@ from sqlite3 import Connection, Error
 
 import msgspec
 
+from aggregator.base.text import UNREADABLE
 from aggregator.cluster.light.contacts import Contacts
 from aggregator.cluster.light.delivery import Deliveries
 from aggregator.cluster.light.excerpt import Excerpt
 from aggregator.counts.page import BadPage, read_body
 from aggregator.counts.tally import Key
 from aggregator.state.check_ins import CheckIn
-from aggregator.text import UNREADABLE
 from node.store.count_tables import read_pages
 from node.store.database import open_unchanged
 

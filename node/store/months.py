@@ -11,9 +11,9 @@ from sqlite3 import Connection
 import structlog
 import trio
 
+from aggregator.base.times import DAY
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.months import KEPT_MONTHS, MONTH_ROWS, Month, list_kept_months, sum_days
-from aggregator.times import DAY
 from node.store.count_tables import read_day_sums, read_days
 from node.store.month_tables import find_surplus, merge_months, remove_months, remove_sightings
 from node.store.store import Store, put_value, read_value

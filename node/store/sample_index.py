@@ -18,10 +18,10 @@ from typing import Any
 import msgspec
 import trio
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import UNREADABLE
 from aggregator.counts.catalog import chunks, keep
 from aggregator.search.details import Term
-from aggregator.steps import Slowly
-from aggregator.text import UNREADABLE
 from node.clock import run_in_slices
 from node.store.store import Store
 

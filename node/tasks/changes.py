@@ -8,12 +8,12 @@ from collections import defaultdict
 import structlog
 import trio
 
+from aggregator.base.steps import Slowly
 from aggregator.github.failures import Failure
 from aggregator.issues.life.changes import LastLook
 from aggregator.issues.life.filed import is_closed
 from aggregator.knowledge.totals import Knowledge, covering_outage, find_issue
 from aggregator.state import canonical
-from aggregator.steps import Slowly
 from node.clock import run_in_slices
 from node.context import Context
 from node.store import StoreError

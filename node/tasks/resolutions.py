@@ -5,16 +5,16 @@ from typing import TYPE_CHECKING, Protocol
 import structlog
 import trio
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.github.failures import Failure
 from aggregator.issues.life.closings import Case
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.resolve import find_waiting, obey_order
 from aggregator.knowledge.totals import Knowledge, filed_number
-from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, kinds
 from aggregator.state.shared import Entry
-from aggregator.steps import Slowly
 from node.clock import run_in_slices
 from node.context import Context
 from node.store import StoreError

@@ -12,10 +12,10 @@ from typing import Any
 import structlog
 from msgspec.msgpack import decode, encode
 
+from aggregator.base.old_formats import USER, split_by_service
+from aggregator.base.text import UNREADABLE
 from aggregator.counts.tally import counted_name
 from aggregator.state import Decision, Fact, FactKey, SharedState, issue_subject, joined
-from aggregator.text import UNREADABLE
-from aggregator.upgrade.formats import USER, split_by_service
 
 log = structlog.get_logger("upgrade")
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple, cast
 
-from aggregator import limits
+from aggregator.base import limits
 
 
 class Retired(NamedTuple):

@@ -12,7 +12,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.routing import Route
 
-from aggregator.text import brief
+from aggregator.base.text import brief
 from node.api.client import Client, Refused, Unreachable
 from node.web import actions, pages
 from node.web.access import Access

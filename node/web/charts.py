@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.text import rfc3339
+from aggregator.base.text import rfc3339
 from node.api.schemas.errors import Detail, Lifetime, Series
 
 FEWEST_BARS = 3

@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 
+from aggregator.base.text import rfc3339
 from aggregator.records.record import ErrorRecord
-from aggregator.text import rfc3339
 from node.api.schemas.errors import Series
 
 FORMS = {  # `page.js` has the same

@@ -3,7 +3,7 @@
 import re
 import textwrap
 
-from aggregator.text import plural
+from aggregator.base.text import plural
 from node.cli.tables import safe, table
 from tests.demo.cast import NODES
 from tests.demo.hub import Issue

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.base.text import plural
 from aggregator.issues.text.issue_status import IssueStatus, read_status
-from aggregator.text import plural
 from node.api.schemas.errors import ErrorRow
 from tests.demo.cast import Bug
 from tests.demo.hub import Issue

@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
+from aggregator.base.reason import Reason
 from aggregator.notify import KINDS
-from aggregator.reason import Reason
 from node.cli.app import make_parser
 from tests.docs.commands import PAGES, ROOT
 from tests.hostile import BAD, SENT

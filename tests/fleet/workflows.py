@@ -3,7 +3,7 @@
 import secrets
 import time
 
-from aggregator.text import rfc3339
+from aggregator.base.text import rfc3339
 from tests.fleet.shop import Shop
 
 

@@ -5,6 +5,7 @@ from typing import Any, cast
 
 import msgspec
 
+from aggregator.base.steps import finish
 from aggregator.counts.page import Origin, read_body
 from aggregator.counts.writer import PageWriter
 from aggregator.records.record import BadRecord, decode, encode
@@ -12,7 +13,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.records.stamp import add_stamp, read_stamp
 from aggregator.signature import sign
-from aggregator.steps import finish
 from node.clock import Slice
 from node.config.schema import Client
 from node.ingest import messages

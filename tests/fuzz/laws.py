@@ -1,6 +1,6 @@
 """Laws for all targets."""
 
-from aggregator.text import REASON_CHARS
+from aggregator.base.text import REASON_CHARS
 
 TEXT_CHARS = REASON_CHARS + 160  # a quoted value and our own words
 

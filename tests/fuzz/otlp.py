@@ -1,10 +1,10 @@
 """Fuzzes the body of an OTLP request, up to the signature and the sample."""
 
+from aggregator.base.steps import finish
 from aggregator.records.otlp import find_events, read_exception
 from aggregator.records.record import BadRecord, decode, encode
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
-from aggregator.steps import finish
 from node.http_server import BadRequest
 from node.ingest.delivery import pack
 from node.ingest.messages import decode_json

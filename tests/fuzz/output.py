@@ -4,7 +4,7 @@ from collections import Counter
 from datetime import UTC, datetime
 from pathlib import Path
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.output.entries import remove_data
 from aggregator.output.failure import read_failure, read_mixed

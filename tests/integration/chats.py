@@ -10,15 +10,15 @@ from urllib.parse import urlsplit
 
 import requests
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.issues.task import Outcome
 from aggregator.knowledge.totals import Knowledge
 from aggregator.notify import FILED, News, filing_event, notification
-from aggregator.reason import Reason
 from aggregator.state import SharedState
-from aggregator.steps import finish
 from tests.unit.factories import ALICE, name, tally
 
 LINK = "https://github.com/acme/web_shop/issues/7"

@@ -10,8 +10,8 @@ from typing import Any, cast
 import msgspec
 import trio
 
+from aggregator.base.steps import finish
 from aggregator.counts.tally import Seen
-from aggregator.steps import finish
 from node import clock
 from node.config import Places
 from node.config.load import build

@@ -9,6 +9,7 @@ from pathlib import Path
 import trio
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.invitation import make_key
 from aggregator.cluster.membership import (
     FLEET_KEY,
@@ -18,7 +19,6 @@ from aggregator.cluster.membership import (
     sign_ban,
     vouch,
 )
-from aggregator.reason import Reason
 from aggregator.state import Decision
 from node.clock import SystemClock
 from node.cluster.fleet_file import FleetFile, save

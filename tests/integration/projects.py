@@ -8,11 +8,11 @@ from pathlib import Path
 
 import msgspec
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
+from aggregator.base.steps import finish
 from aggregator.pulls.fix import Checked, Fix
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.records.sample import redact_in_steps
-from aggregator.steps import finish
 from node import sandbox
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import PATIENT, ROOT, environment

@@ -7,6 +7,7 @@ from pathlib import Path
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.invitation import make_key
 from aggregator.cluster.light import messages
 from aggregator.cluster.light.excerpt import Edition
@@ -15,7 +16,6 @@ from aggregator.cluster.light.proof import is_light
 from aggregator.cluster.membership import FLEET_KEY, UNLIMITED, invite, request_admission, vouch
 from aggregator.counts.page import Page, PageKey, check, read_body
 from aggregator.counts.tally import Key
-from aggregator.reason import Reason
 from node.cluster import NetworkError, fleet_file
 from node.cluster.light.sender import LightSender
 from node.config import Config, Loaded

@@ -8,10 +8,10 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import asdict, replace
 
+from aggregator.base.text import rfc3339
 from aggregator.ci import calls
 from aggregator.ci.runs import Job, Run
 from aggregator.github.calls import AddLabels
-from aggregator.text import rfc3339
 from node.ci.actions import WireJob, job_of
 from tests.simulation import checks
 from tests.simulation.github import Faults, VirtualGitHub

@@ -2,7 +2,8 @@
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Scope
 from aggregator.ci.watching.watch import Watch
@@ -11,7 +12,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
 from aggregator.state import is_valid_decision, is_well_formed, kinds
 from aggregator.state.ci import service_of
-from aggregator.steps import finish
 from tests.unit.desk import Desk
 
 

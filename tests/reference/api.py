@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import msgspec
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
 from node.api.commands import ACTIONS
 from node.api.metrics import METRICS, PREFIX
 from node.api.server import control_application

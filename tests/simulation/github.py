@@ -13,6 +13,7 @@ from typing import Any, cast
 
 import msgspec
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import (
     AddAssignees,
     AddComment,
@@ -45,7 +46,6 @@ from aggregator.issues.code.calls import ReadObjects
 from aggregator.issues.same_bug.open_issues import ListOpenIssues
 from aggregator.issues.text.source import ReadTree, Tree
 from aggregator.pulls.calls import CreatePull, MarkReady, PushCommit
-from aggregator.reason import Reason
 from tests.simulation.world import World
 
 # seconds: takeover age minus the deadline for creating; the one exception to one issue per bug

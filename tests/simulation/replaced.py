@@ -16,12 +16,12 @@ from unittest import mock
 import structlog
 import trio
 
+from aggregator.base.steps import Slowly
 from aggregator.cluster import presence
 from aggregator.cluster import sync as sync_rules
 from aggregator.grouping.patterns import statement
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import Description, Signed, sign_and_describe
-from aggregator.steps import Slowly
 from node import clock
 from node.cluster import (
     attendance,

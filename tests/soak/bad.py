@@ -10,7 +10,7 @@ from pathlib import Path
 
 import trio
 
-from aggregator.limits import CONNECTIONS
+from aggregator.base.limits import CONNECTIONS
 from tests.fleet.harness import ROOT
 from tests.hostile import ANSWER_BYTES, BAD, Bad
 from tests.integration.kit import Talker

@@ -3,12 +3,12 @@
 import re
 from pathlib import Path
 
+from aggregator.base.steps import finish
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.failures import describe_job
 from aggregator.ci.logs.record import FailedJob, JobFailure, make_records
 from aggregator.ci.runs import Job, Run
 from aggregator.records.sample import redact_in_steps
-from aggregator.steps import finish
 
 WORKFLOW = ".github/workflows/ci.yml"
 RUN = Run(

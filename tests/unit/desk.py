@@ -11,6 +11,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Origin, horizon_at
@@ -32,7 +34,6 @@ from aggregator.issues.outages.finding import Outages
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.task import FilingSettings, Outcome, RetryState
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import (
     Fact,
@@ -42,7 +43,6 @@ from aggregator.state import (
     canonical,
     issue_subject,
 )
-from aggregator.steps import finish
 from tests.simulation import checks
 from tests.simulation.github import WRITES, Faults, VirtualGitHub
 from tests.simulation.world import World

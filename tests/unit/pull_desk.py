@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.counts.tally import Total
 from aggregator.github.calls import (
     AddLabels,
@@ -50,7 +51,6 @@ from aggregator.pulls.fix import Change, Checked, Fix
 from aggregator.pulls.following.follow import Followed, OpenPull, follow
 from aggregator.pulls.following.standing import read_standing
 from aggregator.pulls.proposing.propose import Proposal, settle
-from aggregator.reason import Reason
 from aggregator.state import PullRecord, issue_subject, read_pull
 from aggregator.state.standing import Standing
 from tests.simulation.github import Faults, VirtualGitHub

@@ -7,6 +7,7 @@ from collections import Counter
 import pytest
 from msgspec.msgpack import encode
 
+from aggregator.base.old_formats import split_by_service
 from aggregator.cluster.invitation import SUCCESSION, Succession, find_fleet_keys, read_token
 from aggregator.cluster.membership import vouch
 from aggregator.counts.page import BadPage, read_body
@@ -14,7 +15,6 @@ from aggregator.github.claims import read_claim
 from aggregator.github.markers import event_marker, has_event, hidden_lines, read_issue_marker
 from aggregator.issues.listing import event_of
 from aggregator.issues.text.issue_status import read_status, replace_status
-from aggregator.upgrade.formats import split_by_service
 from node import config
 from node.cluster import fleet_file, join
 from node.cluster.network.addressbook import AddressBook

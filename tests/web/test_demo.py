@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.text import rfc3339
+from aggregator.base.text import rfc3339
 from node.api.schemas.errors import ErrorFilter
 from tests.fleet.fleet import Patient
 from tests.fleet.harness import PATIENCE, ROOT

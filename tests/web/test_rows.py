@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 from starlette.requests import Request
 
+from aggregator.base.text import clock_time
 from aggregator.records.record import ErrorRecord
-from aggregator.text import clock_time
 from node.api.schemas.code import CodeFacts, CommitRow
 from node.api.schemas.errors import Detail, ErrorPage, ErrorRow, IssueRef
 from node.cli.errors.detail import detail_text

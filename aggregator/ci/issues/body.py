@@ -6,8 +6,8 @@ The parts are known by their form, because people write between them, and earlie
 import re
 from collections.abc import Sequence
 
+from aggregator.base.text import prose
 from aggregator.ci.logs.advice import ADVICE
-from aggregator.text import prose
 
 ADVICE_END = " <!-- ci-advice -->"  # an operator's advice has no form to know it by
 STATUS_START = "<!-- error-aggregator-ci "

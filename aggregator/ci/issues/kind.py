@@ -15,6 +15,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.ci.issues import text as ci_text
 from aggregator.ci.logs.record import is_superseded
 from aggregator.ci.states.shared import total_of
@@ -28,11 +30,9 @@ from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import heading
 from aggregator.knowledge.totals import Knowledge
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.state.ci import CiError
-from aggregator.steps import Slowly
 
 FLAKY = "flaky"  # label
 

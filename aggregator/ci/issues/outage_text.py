@@ -1,7 +1,7 @@
 """The words in which the issue of a CI outage differs from that of a failed job (see `text`)."""
 
+from aggregator.base.text import code_span, dated_time, join_with_and, plural, word
 from aggregator.state.ci import CiError, CiOutage
-from aggregator.text import code_span, dated_time, join_with_and, plural, word
 
 
 def status(error: CiError, outage: CiOutage, now: float) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.ci.calls import ListRuns, NewAnalyzer, ReadRun
 from aggregator.ci.issues import text
 from aggregator.ci.runs import Run
@@ -26,7 +27,6 @@ from aggregator.issues.listing import IssueList, Work, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.text.content import Bundle
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.state import SharedState

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.text import code_span, dated_time, join_with_and, plural, prose, restore, word
 from aggregator.ci.issues import outage_text as ci_outage_text
 from aggregator.ci.issues.body import ADVICE_END, read_key_line, replace_parts
 from aggregator.ci.logs.advice import split_advice
@@ -29,7 +30,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature import sign
 from aggregator.state.ci import CiError
-from aggregator.text import code_span, dated_time, join_with_and, plural, prose, restore, word
 
 NAMED_TESTS = 20
 KEY_LINE_CHARS = 400

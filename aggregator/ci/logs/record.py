@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.ci.logs.analyze import FailedTest
 from aggregator.ci.logs.packages import Installed
 from aggregator.ci.runs import short_hash, without_matrix

@@ -17,13 +17,13 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.times import WEEK
 from aggregator.ci.logs.failures import Attempt
 from aggregator.ci.runs import COMMIT_CHARS, EDITING_EVENTS, JOB_CHARS, Run, mask_numbers
 from aggregator.ci.states.passes import ANYWHERE, WHOLE_RUN, has_passed_again, is_over
 from aggregator.counts.tally import clip
 from aggregator.redact import redact_public, redact_text
 from aggregator.state.ci import CiError, Occurrence, Phase, Position, SinceGreen, Spot
-from aggregator.times import WEEK
 
 MONTH = 30 * 86_400  # seconds
 TOO_OFTEN = 3  # times in a week

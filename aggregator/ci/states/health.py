@@ -6,11 +6,11 @@ from itertools import takewhile
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.text import plain
 from aggregator.ci.runs import Run, short_hash
 from aggregator.counts.tally import clip
 from aggregator.redact import redact_public
 from aggregator.state.ci import CiError, Result, Summary
-from aggregator.text import plain
 
 RECENT, EARLIER = 20, 100  # runs
 FALL, RECOVERED = 20, 10  # points by which the recent success rate is below the earlier one

@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
+from aggregator.base.times import HOUR
 from aggregator.ci.logs.outside import BILLING, RUNNERS, Outside
 from aggregator.ci.logs.record import fingerprint_of
 from aggregator.ci.runs import COMMIT_CHARS, EDITING_EVENTS, Run
@@ -20,7 +21,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.signature import sign
 from aggregator.state.ci import HIT_CHARS, CiError, CiOutage, Hit, Occurrence
-from aggregator.times import HOUR
 
 TOGETHER = 30  # seconds between the starts of the runs of one push
 ENOUGH = 3  # workflows

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.ci.logs.advice import ADVICE
 from aggregator.ci.logs.analyze import KEY_LINES, FailedTest
 from aggregator.ci.logs.record import (

@@ -8,10 +8,10 @@ step fails two nights in a row but passes after pushes, only a nightly run prove
 from collections import Counter
 from collections.abc import Sequence
 
+from aggregator.base.times import WEEK
 from aggregator.ci.logs.failures import Attempt, is_copy
 from aggregator.ci.runs import JOB_CHARS, STEM_CHARS, TAGS, Job, Run, short_hash
 from aggregator.state.ci import Position, Spot
-from aggregator.times import WEEK
 
 WHOLE_RUN = "*" * JOB_CHARS  # the key for jobs without room: they are green when a whole run is
 ANYWHERE = Spot("", "", "", is_task=False, timed_out=False)  # nothing was recorded

@@ -9,7 +9,7 @@ import _socket  # The module `socket` is slow to import, and programs may replac
 import contextlib
 import os
 
-from aggregator import limits
+from aggregator.base import limits
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

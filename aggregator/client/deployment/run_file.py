@@ -20,7 +20,7 @@ from binascii import crc32
 from io import FileIO
 from itertools import islice
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.deployment.announcement import as_text
 from aggregator.client.deployment.mapping import CAN_MAP, map_file, unmap_file
 from aggregator.client.settings import BLANKS, Settings, spool_directory

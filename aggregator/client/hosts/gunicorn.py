@@ -21,12 +21,12 @@ import sys
 import time
 from traceback import walk_stack
 
+from aggregator.base.times import format_duration
 from aggregator.client.hang import report_hang
 from aggregator.client.hang_report import Circumstances, report_stall
 from aggregator.client.hosts.observer import observe
 from aggregator.client.killed_tasks import WORKER_LOST, describe_exit
 from aggregator.client.marks import find_report
-from aggregator.times import format_duration
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

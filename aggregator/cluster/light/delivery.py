@@ -9,10 +9,10 @@ from typing import TypeVar
 
 import msgspec
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.light.messages import REQUEST_BYTES
 from aggregator.counts.page import INCARNATION_CHARS, Origin, Page, PageKey, window_at, write_body
 from aggregator.counts.tally import MAX_COUNT, Tally
-from aggregator.reason import Reason
 
 T = TypeVar("T")
 

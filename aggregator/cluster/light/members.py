@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterable, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.light.proof import LightProof, is_light
 from aggregator.cluster.membership import NEVER, Roster, check_member
 from aggregator.counts.page import Content
-from aggregator.reason import Reason
 from aggregator.state.light import LightArchive, LightMachine
 
 _decode = msgspec.msgpack.Decoder(LightProof).decode

@@ -4,6 +4,7 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.cluster.compression import compress, decompress
 from aggregator.cluster.invitation import NetworkKey
 from aggregator.cluster.light.excerpt import Excerpt, ExcerptRequest, Hash
@@ -16,7 +17,6 @@ from aggregator.occurrences.occurrence import Occurrence
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.erasures import ErasureOffer
 from aggregator.state.runs import RunReport
-from aggregator.text import UNREADABLE, brief
 
 PAGES_SENT = 64  # in one request
 SAMPLES_SENT = 64

@@ -7,7 +7,7 @@ its window, so a light node can send it less often and lose no count. Each recei
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.counts.tally import Key, Tally
 
 SHORTEST_PAUSE, LONGEST_PAUSE = 60, 300  # seconds

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
 
 JOIN_AGAIN = (
     "run `aggregator invite --light` on the fleet's first machine, and join again with that invitation"

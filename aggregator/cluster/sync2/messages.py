@@ -7,6 +7,7 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 
+from aggregator.base.text import UNREADABLE, brief
 from aggregator.cluster.compression import compress, decompress
 from aggregator.cluster.digest import Version
 from aggregator.cluster.light.proof import LightProof
@@ -14,7 +15,6 @@ from aggregator.cluster.messages import BadAnswer, StateMessage
 from aggregator.counts.page import Page, PageKey
 from aggregator.state import Decision
 from aggregator.state.shared import Place
-from aggregator.text import UNREADABLE, brief
 
 LISTED = 1_024  # changes, versions or machines in one answer
 SUMS = 16_384  # hours in one answer, and as many windows

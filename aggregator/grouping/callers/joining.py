@@ -12,6 +12,7 @@ from math import inf
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.callers.correcting import write_caller
 from aggregator.grouping.renames.linking import list_repositories
 from aggregator.knowledge.totals import Knowledge
@@ -26,7 +27,6 @@ from aggregator.state.lookups import (
     list_names,
 )
 from aggregator.state.outages import outage_of
-from aggregator.steps import Slowly
 
 ENOUGH = 3  # With this many direct callers, the failing function is to blame.
 MEMBERS = 1_000  # A bug has at most this many names. Further callers stay errors of their own.

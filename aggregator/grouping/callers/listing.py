@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.tally import ServiceFilter
 from aggregator.knowledge.totals import Knowledge, brief_of
 from aggregator.state import SharedState, joined
 from aggregator.state.lookups import callers_of, find_head, joined_patterns, list_names
-from aggregator.steps import Slowly
 
 _NO_CALLER = "(no caller in the program)"
 

@@ -10,6 +10,7 @@ from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from aggregator.base.steps import finish
 from aggregator.grouping.patterns.statement import Statement
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.redact import redact_public
@@ -19,7 +20,6 @@ from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import APP, Place
 from aggregator.signature.s1 import Description, digest
 from aggregator.state.callers import CALL_CHARS, CALLS, Caller
-from aggregator.steps import finish
 
 MISTAKES = 20_000  # The index forgets the mistake that it was given longest ago.
 KEY_BYTES = 12

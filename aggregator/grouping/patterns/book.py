@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Iterable
 
+from aggregator.base.rule import Rule
 from aggregator.grouping.patterns.free_text import match_open
 from aggregator.grouping.patterns.statement import Scope, Statement
 from aggregator.grouping.patterns.words import match_anywhere, match_whole
-from aggregator.rule import Rule
 from aggregator.state.patterns import Pattern, is_pattern
 from aggregator.state.rule_matching import tells_apart
 

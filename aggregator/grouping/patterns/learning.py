@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
+from aggregator.base.rule import Rule
 from aggregator.counts.tally import clip
 from aggregator.grouping.patterns.book import PatternBook, would_end_rule
 from aggregator.grouping.patterns.free_text import (
@@ -17,7 +18,6 @@ from aggregator.grouping.patterns.free_text import (
 from aggregator.grouping.patterns.index import StatementIndex
 from aggregator.grouping.patterns.statement import Statement
 from aggregator.grouping.patterns.words import OPEN_END
-from aggregator.rule import Rule
 from aggregator.signature.title import make_title
 from aggregator.signature.values import Q
 from aggregator.state.patterns import TEXT_CHARS, VALUE_CHARS, VALUES, Pattern

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.book import PatternBook, rank
 from aggregator.grouping.patterns.splitting import choose_merges
 from aggregator.grouping.patterns.statement import Statement
@@ -17,7 +18,6 @@ from aggregator.state.callers import is_by_person
 from aggregator.state.declaration import Change
 from aggregator.state.lookups import joined_patterns, list_merges, patterns_of, rules_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
-from aggregator.steps import Slowly
 
 MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves
 # the kinds of decisions that this module reads

@@ -2,12 +2,12 @@
 
 import msgspec
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.wording import make_early_key
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.redact import redact_output
 from aggregator.signature.s1 import Description, Signed, digest, sign_and_describe
-from aggregator.steps import Slowly
 
 FRAMES_BYTES = 8
 MESSAGE_CHARS = 1_200  # of a whole chain

@@ -10,6 +10,7 @@ from itertools import product
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.renames.error_releases import ReleaseKey, find_releases
 from aggregator.grouping.renames.linking import list_repositories
 from aggregator.knowledge.totals import Knowledge
@@ -25,7 +26,6 @@ from aggregator.state.lookups import (
     list_upgraded_names,
 )
 from aggregator.state.patterns import CORRECTED, is_automatic
-from aggregator.steps import Slowly
 
 
 def end_wrong_link(group: str, known: Knowledge) -> Slowly[list[Decision]]:

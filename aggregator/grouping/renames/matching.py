@@ -14,6 +14,7 @@ start, a renamed error also waits until that node has heard its fleet.
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
 from aggregator.grouping.renames.call_paths import CallPath, is_aligned
 from aggregator.grouping.renames.ending import end_link
 from aggregator.grouping.renames.error_releases import ReleaseKey, find_releases, name_first_release
@@ -24,7 +25,6 @@ from aggregator.state.erasures import milliseconds
 from aggregator.state.links import Beginning
 from aggregator.state.lookups import find_link, joined_patterns, links_of, list_names
 from aggregator.state.patterns import AUTOMATIC
-from aggregator.steps import Slowly
 
 COMPARED = 200  # If more errors share one key, only those with equal function names are compared.
 

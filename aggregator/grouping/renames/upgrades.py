@@ -19,6 +19,7 @@ from math import inf
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.base.steps import Slowly
 from aggregator.grouping.renames.ending import end_link
 from aggregator.grouping.renames.linking import is_untouched, list_repositories
 from aggregator.knowledge.first_seen import find_first_seen
@@ -31,7 +32,6 @@ from aggregator.state.callers import is_by_person
 from aggregator.state.links import Link
 from aggregator.state.lookups import find_link, is_in_force, list_names, upgrades_of
 from aggregator.state.patterns import AUTOMATIC, is_automatic, is_pattern
-from aggregator.steps import Slowly
 
 
 class _Rank(IntEnum):

@@ -15,6 +15,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from aggregator.base.text import truncate
 from aggregator.github.calls import Call, Compute, Steps, ask
 from aggregator.github.failures import Failure
 from aggregator.issues.code.calls import CompareCommits, GitObject, ReadBlame, ReadObjects
@@ -35,7 +36,6 @@ from aggregator.issues.text.source import ReadTree, Tree, list_refs
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.state.provenance import LastChange, Provenance, ReleaseRange
-from aggregator.text import truncate
 
 T = TypeVar("T")
 

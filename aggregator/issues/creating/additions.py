@@ -8,6 +8,7 @@ in between, the next filer sees that the issue is unfinished.
 from collections.abc import Callable
 from functools import partial
 
+from aggregator.base.text import exact_span
 from aggregator.github.calls import AddAssignees, AddLabels, Issue, Steps, ask, save_decision
 from aggregator.github.failures import Failure, Rejected
 from aggregator.issues.creating.consent import may_assign
@@ -18,7 +19,6 @@ from aggregator.issues.text import heading
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import kinds
 from aggregator.state.triage import Assigned, Labelled
-from aggregator.text import exact_span
 
 TRIES = 5
 PAUSE = 120.0  # seconds between them

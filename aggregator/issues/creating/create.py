@@ -24,6 +24,7 @@ from typing import TypeGuard
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import (
     AdvanceClaim,
     CreateClaim,
@@ -43,7 +44,6 @@ from aggregator.issues.creating.additions import begin_additions, find_lacking, 
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
 from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, Outcome, RetryState
-from aggregator.reason import Reason
 from aggregator.state import Fact, IssueState, kinds
 
 GONE = frozenset({Reason.GONE, Reason.TRANSFERRED})  # about one number, not about others

@@ -10,8 +10,8 @@ believe to be first.
 import hashlib
 from collections.abc import Container, Iterable
 
+from aggregator.base.reason import Reason
 from aggregator.issues.task import Outcome
-from aggregator.reason import Reason
 
 
 def ranked(repository: str, candidates: Iterable[str]) -> list[str]:

@@ -7,9 +7,9 @@ words. And one run cannot tell a passing fault from one that returns at every at
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
+from aggregator.base.reason import Reason
 from aggregator.issues.creating.election import LASTING, UNABLE
 from aggregator.issues.task import Outcome
-from aggregator.reason import Reason
 
 # GitHub would give the same answer again, so these count at once.
 _CERTAIN = LASTING | {Reason.REJECTED, Reason.GONE, Reason.LOCKED}

@@ -6,10 +6,10 @@ An issue counts for every service that has reported its error. An error has room
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.reason import Reason
+from aggregator.base.times import DAY, HOUR
 from aggregator.issues.task import Caps
-from aggregator.reason import Reason
-from aggregator.times import DAY, HOUR
 
 CRITICAL = limits.SEVERITIES.index("critical")
 

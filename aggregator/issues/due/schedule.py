@@ -11,7 +11,7 @@ A *partial* tick runs between two others. It files only some groups: critical er
 which a run had no time.
 
 Nothing here waits or writes: the daemon and the simulator carry out the same decisions. There may be thousands of
-groups, so whatever looks at many of them does so in small steps (see `aggregator.steps`).
+groups, so whatever looks at many of them does so in small steps (see `aggregator.base.steps`).
 """
 
 from collections import Counter, defaultdict
@@ -20,6 +20,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.github.failures import STOP
@@ -31,7 +33,6 @@ from aggregator.issues.kinds.choice import find_kind, kind_of
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.issues.text.content import Bundle, bundle, sketch
 from aggregator.knowledge.totals import Knowledge, Policy, filed_number, known_brief, signatures_of
-from aggregator.reason import Reason
 from aggregator.state import (
     Decision,
     Fact,
@@ -43,7 +44,6 @@ from aggregator.state import (
     kinds,
 )
 from aggregator.state.outages import outage_of
-from aggregator.steps import Slowly
 
 SOONEST = 1.0  # seconds between two runs
 RESUMED = 200  # postponed updates that a partial tick takes up

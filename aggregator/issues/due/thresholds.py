@@ -9,14 +9,14 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import Excluding, Facet
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.issues.due.rare_jobs import is_from_rare_job
 from aggregator.knowledge.totals import Knowledge, Policy, brief_of, possible_facets
 from aggregator.state.lookups import rules_of
-from aggregator.steps import Slowly
 
 
 class Threshold(NamedTuple):

@@ -2,16 +2,16 @@
 
 from collections.abc import Callable
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.issues.due.allowance import CRITICAL
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.life.returns import judge_progress
 from aggregator.issues.rules.counting import counted_in
 from aggregator.knowledge.totals import Knowledge, Policy, known_brief
-from aggregator.reason import Reason
 from aggregator.state import canonical
 from aggregator.state.outages import outage_of
-from aggregator.steps import Slowly
 
 LOOK = 15.0  # seconds between two looks
 # Seconds for which an error waits all the same. Meanwhile its stack trace arrives, and an outage or pattern can form.

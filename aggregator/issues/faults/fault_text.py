@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 
+from aggregator.base.text import inline
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.issues.bundles import Bundle, Related
 from aggregator.issues.outages.outage_text import SHORT_NAME
@@ -11,7 +12,6 @@ from aggregator.records.fields import as_map
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature.s1 import digest
-from aggregator.text import inline
 
 LISTED = 20  # held errors
 

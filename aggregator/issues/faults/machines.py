@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.sums import machine_id
 from aggregator.issues.bundles import Bundle, Related
 from aggregator.issues.due.verdict import find_hold
@@ -14,7 +15,6 @@ from aggregator.machines.faults import sign_fault
 from aggregator.machines.wordings import FaultKind
 from aggregator.state import canonical, machine_name
 from aggregator.state.lookups import peers_named
-from aggregator.steps import Slowly
 
 
 class MachineFault(NamedTuple):

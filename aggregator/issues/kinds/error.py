@@ -4,6 +4,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github.calls import Issue, ReadSample, Steps, ask
 from aggregator.issues.bundles import Bundle
@@ -46,12 +48,10 @@ from aggregator.knowledge.totals import (
     services_of,
     signatures_of,
 )
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.patterns import is_pattern
-from aggregator.steps import Slowly
 
 
 class ErrorIssue(IssueKind):

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple, Protocol
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.bundles import Bundle
@@ -9,11 +11,9 @@ from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.endings import Ending, Evidence, Progress
 from aggregator.issues.task import FilingSettings
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state.closing import Closing
 from aggregator.state.provenance import Provenance
-from aggregator.steps import Slowly
 
 
 class Subject(NamedTuple):

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.bundles import Bundle
@@ -14,11 +16,9 @@ from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import job_text
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.schedules.misses import total_of_miss
 from aggregator.state.jobs import ScheduledJob
-from aggregator.steps import Slowly
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,8 @@
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly, finish
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github.calls import Steps
 from aggregator.issues.bundles import Bundle
@@ -20,12 +22,10 @@ from aggregator.knowledge.totals import (
     known_total,
     total_of_member,
 )
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.cause import find_cause, is_external
 from aggregator.state import canonical, kinds
 from aggregator.state.outages import members_of
-from aggregator.steps import Slowly, finish
 
 
 class OutageIssue(ErrorIssue):

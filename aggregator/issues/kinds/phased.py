@@ -6,14 +6,14 @@ closed or reopened stays so until there is news.
 
 from abc import abstractmethod
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
 from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.endings import Ending, Progress
-from aggregator.reason import Reason
 from aggregator.state.closing import Closing
-from aggregator.steps import Slowly
 
 
 class PhasedIssue(ErrorIssue):

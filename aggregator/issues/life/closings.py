@@ -16,6 +16,7 @@ An app that closes an issue as completed usually acts for a person: it has merge
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import (
     DuplicateOf,
     Issue,
@@ -35,7 +36,6 @@ from aggregator.issues.listing import Work, event_of, has_comment, read_own_issu
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.lookups import describe_closing, find_log
 from aggregator.knowledge.deploys.releases import count_before, failed_before
-from aggregator.reason import Reason
 from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning
 from aggregator.state.duplicates import DuplicateMark

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import (
     DuplicateOf,
     Issue,
@@ -46,7 +47,6 @@ from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.duplicate_merges import merge_duplicate, separate_duplicate
 from aggregator.issues.triage.orders import groups_of_issue
-from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.duplicates import FOLLOWERS, DuplicateMark
 from aggregator.state.outages import is_outage

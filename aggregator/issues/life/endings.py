@@ -5,6 +5,7 @@ from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import UserRelease
 from aggregator.knowledge.deploys.releases import (
@@ -19,7 +20,6 @@ from aggregator.knowledge.deploys.releases import (
 from aggregator.knowledge.deploys.running import FirstStarts, find_earlier_commits
 from aggregator.knowledge.deploys.versions import find_lower_releases
 from aggregator.knowledge.totals import Knowledge
-from aggregator.reason import Reason
 from aggregator.state.closing import Closing
 from aggregator.state.triage import Resolution
 

@@ -6,6 +6,7 @@ services nor excluded occurrences apart, so the counts of such errors are read f
 
 from typing import NamedTuple
 
+from aggregator.base.times import DAY
 from aggregator.counts.facets import Excluding, count_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.tally import OTHER, Tally, Total
@@ -14,7 +15,6 @@ from aggregator.issues.rules.counting import without_excluded
 from aggregator.knowledge.deploys.release_order import list_failed_releases
 from aggregator.knowledge.deploys.releases import UNNAMED, find_spans
 from aggregator.knowledge.totals import possible_facets, signatures_of
-from aggregator.times import DAY
 
 FREQUENT = 10  # occurrences in the day before the last one
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.counts.tally import Total
 from aggregator.github.calls import Issue
 from aggregator.github.markers import has_marker
@@ -32,7 +33,6 @@ from aggregator.state import FactKey, SharedState, canonical, generation_of, iss
 from aggregator.state.closing import Closing
 from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.outages import outage_of
-from aggregator.steps import finish
 
 LONGEST_RUN = 900.0  # seconds
 

@@ -9,6 +9,7 @@ import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache, partial
 
+from aggregator.base.times import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.github.calls import Issue, Steps
 from aggregator.issues.kinds.choice import find_kind
@@ -27,7 +28,6 @@ from aggregator.knowledge.deploys.versions import is_below
 from aggregator.knowledge.totals import Knowledge
 from aggregator.state import canonical
 from aggregator.state.lookups import runs_of
-from aggregator.times import DAY
 
 JOB_PAUSE = 8 * DAY  # A weekly job pauses for less than this.
 

@@ -21,6 +21,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.times import DAY, HOUR
 from aggregator.github.calls import (
     AddLabels,
     EditIssue,
@@ -52,10 +54,8 @@ from aggregator.issues.text.quiet_text import describe_quiet_closing, with_quiet
 from aggregator.issues.triage.lookups import find_log, find_own_labels, find_recorded_provenance
 from aggregator.knowledge.deploys.running import find_stopped_services
 from aggregator.knowledge.totals import signatures_of
-from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import rules_of
-from aggregator.times import DAY, HOUR
 
 PER_HOUR = 10  # edits and closings in one repository
 NOTICE = 7 * DAY  # seconds from the announcement to the closing

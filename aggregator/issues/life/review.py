@@ -8,6 +8,7 @@ label, or about the original of a duplicate. So a run reads a few of those, in t
 from collections.abc import Collection, Iterable, Mapping, MutableMapping
 from hashlib import blake2b
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import EditIssue, Issue, ReadIssue, Steps, ask, save_decision, try_ask
 from aggregator.github.failures import Failure
 from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
@@ -19,7 +20,6 @@ from aggregator.issues.task import FilingSettings, RetryState
 from aggregator.issues.text.mute_note import shows_mute, with_mute
 from aggregator.issues.triage.lookups import find_assignees
 from aggregator.knowledge.totals import filed_number
-from aggregator.reason import Reason
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.triage import Assigned
 

@@ -24,6 +24,8 @@ from functools import cache
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import select_sums
 from aggregator.issues.due.thresholds import find_thresholds, find_usual_threshold
 from aggregator.issues.due.verdict import find_hold, judge
@@ -33,12 +35,10 @@ from aggregator.issues.rules.counting import without_excluded
 from aggregator.knowledge.deploys.releases import find_spans
 from aggregator.knowledge.periods import TOGETHER, total_after
 from aggregator.knowledge.totals import Knowledge, Policy, completed_at, services_of, signatures_of
-from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of, kinds
 from aggregator.state.cover import Cover
 from aggregator.state.lookups import has_callers
 from aggregator.state.outages import PREFIX, all_outages, cover_of, members_of
-from aggregator.steps import Slowly
 
 FEWEST = 5  # errors of an outage
 MOST = 5_000  # errors of one cause, because decisions are never deleted; further ones are on their own

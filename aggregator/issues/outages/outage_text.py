@@ -2,14 +2,14 @@
 
 from collections.abc import Sequence
 
+from aggregator.base.steps import finish
+from aggregator.base.text import count_machines, dated_time, join_with_and, plural, word
 from aggregator.issues.bundles import Bundle
 from aggregator.knowledge.totals import Member
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause
 from aggregator.state.outages import PREFIX
-from aggregator.steps import finish
-from aggregator.text import count_machines, dated_time, join_with_and, plural, word
 
 LISTED = 40  # errors
 LIST_BYTES = 5_000

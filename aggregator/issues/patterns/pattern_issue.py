@@ -15,6 +15,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import (
     Compute,
     EditIssue,
@@ -45,7 +46,6 @@ from aggregator.issues.text import heading, issue_status, render, status_text
 from aggregator.issues.text.late_trace import find_unedited_gap
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.newer_note import keep_newer_note
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of

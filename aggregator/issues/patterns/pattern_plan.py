@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.writer import OVERFLOW
 from aggregator.grouping.patterns.book import find_value
 from aggregator.grouping.patterns.index import StatementIndex
@@ -19,7 +20,6 @@ from aggregator.state import joined, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.lookups import patterns_of
 from aggregator.state.patterns import Pattern, is_pattern
-from aggregator.steps import Slowly
 
 
 class Plan(NamedTuple):

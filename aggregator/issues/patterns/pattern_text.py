@@ -6,6 +6,8 @@ It ends with a hidden comment, so the list of issues shows whether it is up to d
 import re
 from typing import NamedTuple
 
+from aggregator.base.steps import finish
+from aggregator.base.text import code_span, truncate
 from aggregator.grouping.patterns.book import find_value
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.dependency_logs import OMITTED
@@ -13,8 +15,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature.values import Q
 from aggregator.state.patterns import VALUE_CHARS, Pattern
-from aggregator.steps import finish
-from aggregator.text import code_span, truncate
 
 TEXT_BYTES = 400
 NAME_CHARS = 15  # commands take the beginning of a name

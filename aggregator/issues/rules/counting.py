@@ -2,13 +2,13 @@
 
 from collections import Counter
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import Excluding, Facet, count_facets, select_days, select_sums
 from aggregator.counts.tally import ServiceFilter
 from aggregator.knowledge.totals import Knowledge, Policy, find_members, signatures_of
 from aggregator.state import SharedState
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import is_outage
-from aggregator.steps import Slowly
 
 
 def without_excluded(shared: SharedState, services: ServiceFilter = lambda _: True) -> ServiceFilter:

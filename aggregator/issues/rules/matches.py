@@ -2,15 +2,15 @@
 
 from typing import NamedTuple
 
+from aggregator.base.rule import Rule
+from aggregator.base.steps import Slowly
 from aggregator.counts.facets import count_facets, guess_facets
 from aggregator.counts.summary import ErrorSummary
 from aggregator.issues.rules.counting import facets_of
 from aggregator.knowledge.totals import Knowledge
-from aggregator.rule import Rule
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of
 from aggregator.state.rule_matching import rule_matches
-from aggregator.steps import Slowly
 
 READS = 5_000  # errors whose sums are read from disk
 

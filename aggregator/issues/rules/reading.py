@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.rule import CONDITION_CHARS, NAME_CHARS, NAMES, Rule
 from aggregator.counts.facets import Facet
 from aggregator.counts.tally import counted_name
 from aggregator.issues.creating.consent import FIX_LABEL, is_agent_or_app, is_fix_label, may_assign
 from aggregator.redact import redact_text
-from aggregator.rule import CONDITION_CHARS, NAME_CHARS, NAMES, Rule
 from aggregator.state.rule_matching import rule_matches
 
 RULE_BYTES = 3_900  # other nodes refuse a decision of more than 4 KiB

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from itertools import pairwise
 from typing import NamedTuple
 
+from aggregator.base.steps import finish
 from aggregator.github.calls import Issue
 from aggregator.issues.bundles import Bundle
 from aggregator.output.line_ends import ESCAPES
@@ -20,7 +21,6 @@ from aggregator.search.query import tidy
 from aggregator.signature import raised_at
 from aggregator.signature.message import READ
 from aggregator.signature.wrappers import find_telling, with_worker_frames
-from aggregator.steps import finish
 
 # The stack traces of Go and Rust print the function on the line above its file.
 _TWO_LINE_FRAMES = (".go", ".rs")

@@ -2,10 +2,10 @@
 
 import re
 
+from aggregator.base.text import code_span, how_often
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.text.footer import FOOTER, MUTE_CHARS
 from aggregator.redact import redact_strictly
-from aggregator.text import code_span, how_often
 
 LISTED = 10
 FUNCTION_CHARS = 120

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any, cast
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import code_span, plural, truncate
 from aggregator.records.facts import PackageVersions
 from aggregator.redact import redact_strictly
-from aggregator.text import code_span, plural, truncate
 
 _HEADER = "| Name | Value |\n|---|---|"
 _VALUES = 20  # in one row

@@ -2,8 +2,8 @@
 
 import re
 
+from aggregator.base.old_formats import FORMER_NO_TRACE
 from aggregator.github.markers import hidden_lines
-from aggregator.upgrade.formats import FORMER_NO_TRACE
 
 NO_TRACE = "No machine that saw this error could send a stack trace."
 SENTENCES = (NO_TRACE, *FORMER_NO_TRACE)

@@ -20,7 +20,10 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.text import (
+    one_line,
+)
 from aggregator.counts.tally import OTHER
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.consent import is_fix_label, may_assign
@@ -31,9 +34,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature import sign
 from aggregator.state.rules import Additions
-from aggregator.text import (
-    one_line,
-)
 
 TITLE_CHARS = 256  # GitHub takes no more
 MESSAGE_CHARS = 80

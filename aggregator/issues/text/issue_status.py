@@ -15,9 +15,9 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.old_formats import upgrade_status
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.issues.bundles import Bundle
-from aggregator.upgrade.formats import upgrade_status
 
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
 NAMES = 3  # of machines, services or releases in the line; further ones are counted

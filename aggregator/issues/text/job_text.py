@@ -2,6 +2,7 @@
 
 import re
 
+from aggregator.base.text import code_span, dated_time
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.footer import MUTE_CHARS, finish_body
@@ -9,7 +10,6 @@ from aggregator.issues.text.issue_status import with_line
 from aggregator.redact import redact_public
 from aggregator.schedules.plans import describe_plan
 from aggregator.state.jobs import ScheduledJob
-from aggregator.text import code_span, dated_time
 
 _SHOWN = re.compile(r"<!-- error-aggregator-job turn=(\d{1,15}) -->")
 

@@ -7,11 +7,11 @@ import re
 from hashlib import blake2b
 from typing import Any
 
+from aggregator.base.text import dated_time, plural, truncate, word
 from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.issues.text.release_text import describe_release
 from aggregator.issues.triage.orders import REASON_BYTES, end_of, reason_of
 from aggregator.redact import redact_public
-from aggregator.text import dated_time, plural, truncate, word
 
 _HIDDEN = re.compile(r"<!-- error-aggregator-mute ([0-9a-f]{8}) -->")
 _NOTE = re.compile(rf"(\*\*Muted[^\n]{{0,300}}?\*\* )?{_HIDDEN.pattern} ?")

@@ -5,9 +5,9 @@ The last change of a line is often not the cause of its error, so the text never
 
 from urllib.parse import quote
 
+from aggregator.base.text import code_span, join_with_and, long_date, word
 from aggregator.issues.text.release_text import describe_release, link_commit
 from aggregator.state.provenance import LastChange, Provenance, ReleaseRange
-from aggregator.text import code_span, join_with_and, long_date, word
 
 _GITHUB = "https://github.com/"
 # A link to this host leads to the same page, but adds no event to a pull request. Other sites have no such host.

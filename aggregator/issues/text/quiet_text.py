@@ -3,10 +3,10 @@
 import re
 from collections.abc import Mapping
 
+from aggregator.base.text import long_date, plural
 from aggregator.issues.text.issue_status import IssueStatus, hide_status, replace_status
 from aggregator.issues.text.newer_note import keep_newer_note
 from aggregator.issues.text.status_text import enumerated
-from aggregator.text import long_date, plural
 
 # The machines, services and releases in a first line, whether it is busy or quiet.
 _PLACES = re.compile(

@@ -3,6 +3,7 @@
 import heapq
 from collections.abc import Iterable
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.tally import total as add_up
@@ -10,7 +11,6 @@ from aggregator.issues.bundles import Related
 from aggregator.knowledge.totals import Knowledge, filed_number, signatures_of
 from aggregator.state import joined
 from aggregator.state.outages import is_outage
-from aggregator.steps import Slowly
 
 COMPARED = 20  # signatures of a group that tell its place; a pattern may have a thousand
 RELATED = 5  # other groups that an issue names at most

@@ -3,6 +3,7 @@
 The link always leads to the issue's repository, so it is broken if the code is in another repository.
 """
 
+from aggregator.base.text import word
 from aggregator.counts.release_names import (
     COMMIT_DIGITS,
     counted_release,
@@ -12,7 +13,6 @@ from aggregator.counts.release_names import (
 )
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
-from aggregator.text import word
 
 NAME_CHARS = 60
 _ABBREVIATED = 12  # This is the longest abbreviation of a commit that is published.

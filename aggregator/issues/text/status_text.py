@@ -4,6 +4,15 @@ import heapq
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 
+from aggregator.base.text import (
+    count_machines,
+    dated_time,
+    how_often,
+    join_with_and,
+    plural,
+    word,
+)
+from aggregator.base.times import DAY
 from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import Total
 from aggregator.issues.bundles import Bundle
@@ -15,15 +24,6 @@ from aggregator.issues.text.issue_status import (
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release
 from aggregator.knowledge.deploys.releases import UNNAMED, Recurrence
 from aggregator.redact import redact_public
-from aggregator.text import (
-    count_machines,
-    dated_time,
-    how_often,
-    join_with_and,
-    plural,
-    word,
-)
-from aggregator.times import DAY
 
 
 def status_line(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.knowledge.totals import Knowledge
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.declaration import Change
@@ -12,7 +13,6 @@ from aggregator.state.erasures import EVERYTHING, scope_of_error, scope_of_servi
 from aggregator.state.lookups import patterns_of
 from aggregator.state.outages import all_outages, is_outage, members_of
 from aggregator.state.patterns import CORRECTED, is_automatic
-from aggregator.steps import Slowly
 
 Numbered = tuple[str, int]  # a repository, and the number of an issue or pull request
 

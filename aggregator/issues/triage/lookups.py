@@ -6,6 +6,7 @@ An entry stays under the name that the group had then. A merge may change that n
 from collections.abc import Iterator
 from typing import TypeVar
 
+from aggregator.base.text import truncate
 from aggregator.knowledge.totals import filed_number
 from aggregator.state import FactKey, SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
@@ -13,7 +14,6 @@ from aggregator.state.declaration import Declared
 from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.provenance import Provenance
 from aggregator.state.triage import DETAIL_BYTES, Assigned, Deed, IssueLog, Labelled, Resolution
-from aggregator.text import truncate
 
 Numbered = TypeVar("Numbered", bound=IssueLog | Assigned | Labelled)
 

@@ -7,6 +7,8 @@ from typing import Any, cast
 
 from msgspec.structs import replace
 
+from aggregator.base.text import truncate
+from aggregator.base.times import describe_duration
 from aggregator.counts.tally import MAX_TIME
 from aggregator.redact import redact_public
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
@@ -14,8 +16,6 @@ from aggregator.state.callers import MUTED_WITH
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import Mute
 from aggregator.state.lookups import find_head, is_merged_by_person
-from aggregator.text import truncate
-from aggregator.times import describe_duration
 
 FOREVER: Mute = {"until": "forever"}
 REASON_BYTES = 240

@@ -10,6 +10,9 @@ from collections import Counter
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
+from aggregator.base.text import code_span, truncate
 from aggregator.counts.facets import select_sums
 from aggregator.github.calls import Issue, ReadIssue, Steps, ask, save_decision
 from aggregator.github.failures import Rejected
@@ -35,12 +38,9 @@ from aggregator.issues.text.issue_status import with_line
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.knowledge.deploys.releases import find_spans
 from aggregator.knowledge.totals import Knowledge, filed_number, signatures_of
-from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.triage import DETAIL_BYTES, Deed, Resolution, name_person
-from aggregator.steps import Slowly
-from aggregator.text import code_span, truncate
 
 SERVICES = 8  # whose counts an order holds
 RECENT_BYTES = 1_500  # of the releases in one order

@@ -12,6 +12,7 @@ baseline, the bugs of a stopped commit count as known if the running commit had 
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from aggregator.base.times import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import ServiceFilter
 from aggregator.knowledge.deploys.deployments import Deployment, Deployments
@@ -31,7 +32,6 @@ from aggregator.knowledge.deploys.versions import (
 from aggregator.knowledge.totals import Knowledge, services_of
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import ServiceRuns
-from aggregator.times import DAY
 
 RECENT = 7 * DAY  # An older release is never taken for rolled back.
 SHORT_LIVED = DAY  # A release whose errors lasted this long is never taken for rolled back.

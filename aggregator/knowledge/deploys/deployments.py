@@ -9,11 +9,11 @@ from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
+from aggregator.base.times import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.counts.sightings import Sighting
 from aggregator.knowledge.deploys.release_order import Release, ReleaseOrder
 from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
-from aggregator.times import DAY
 
 IN_USE = DAY  # An environment is in use for this long after a release last ran there.
 

@@ -8,12 +8,12 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from aggregator.base.times import DAY
 from aggregator.counts.facets import select_days, select_sums
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total, UserRelease
 from aggregator.state.closing import Closing
-from aggregator.times import DAY
 
 # Old releases may still fail for this long after a closing without reopening the issue.
 ROLLOUT = 7 * DAY

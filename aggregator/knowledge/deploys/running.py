@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from aggregator.base.times import DAY
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import UserRelease
 from aggregator.knowledge.deploys.releases import Span
@@ -10,7 +11,6 @@ from aggregator.knowledge.totals import Knowledge
 from aggregator.state import SharedState
 from aggregator.state.lookups import runs_of
 from aggregator.state.runs import KEPT_RELEASES
-from aggregator.times import DAY
 
 STOPPED_AFTER = 2 * DAY  # A nightly job does not count as stopped between its runs.
 

@@ -9,11 +9,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
+from aggregator.base.times import DAY
 from aggregator.counts.facets import count_facets
 from aggregator.counts.release_names import read_release, trim_release
 from aggregator.counts.tally import Tally, UserRelease
 from aggregator.knowledge.deploys.releases import Span
-from aggregator.times import DAY
 
 if TYPE_CHECKING:
     from packaging.version import Version as Stage

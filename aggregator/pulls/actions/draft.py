@@ -4,6 +4,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import BREAK
 from aggregator.github.calls import AddLabels, Issue, ReadClaim, RemoveLabel, Steps, ask
 from aggregator.github.failures import NotSent
 from aggregator.issues.listing import comment_once
@@ -22,10 +24,8 @@ from aggregator.pulls.proposing.propose import (
     why_unwanted,
 )
 from aggregator.pulls.proposing.restraint import find_conflict, why_ask
-from aggregator.reason import Reason
 from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord
-from aggregator.text import BREAK
 
 FOOTER = (
     "---\nerror-aggregator proposes this change from GitHub Actions, and does not follow it. "

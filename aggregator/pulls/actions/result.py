@@ -10,8 +10,8 @@ from collections.abc import Collection, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.text import UNREADABLE
 from aggregator.pulls.fix import Change, Checked, Fix, folders_above
-from aggregator.text import UNREADABLE
 
 MIB = 2**20
 RESULT_BYTES = 16 * MIB

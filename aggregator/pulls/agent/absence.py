@@ -4,10 +4,10 @@ If a model's server is off from Monday noon on, the error is tried every hour un
 The times are in the shared state, so a restart or another filer keeps this schedule.
 """
 
+from aggregator.base.times import DAY, HOUR
 from aggregator.github.calls import Steps, save_decision
 from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import Absence
-from aggregator.times import DAY, HOUR
 
 
 def read_absence(shared: SharedState, group: str, repository: str) -> Absence | None:

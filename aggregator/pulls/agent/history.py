@@ -13,6 +13,7 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from aggregator.base.text import brief, exact_block, restore, truncate
 from aggregator.ci.states.shared import find_error
 from aggregator.github.calls import Call, Compute, Steps, ask
 from aggregator.github.failures import Failure
@@ -29,7 +30,6 @@ from aggregator.redact import redact_public
 from aggregator.state import SharedState, joined
 from aggregator.state.ci import CiError, SinceGreen
 from aggregator.state.provenance import LastChange
-from aggregator.text import brief, exact_block, restore, truncate
 
 T = TypeVar("T")
 

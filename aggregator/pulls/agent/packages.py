@@ -1,7 +1,7 @@
 """Tells the agent which packages have changed since CI was last green, and whether the commit is the same."""
 
+from aggregator.base.text import exact_block, truncate
 from aggregator.state.ci import SinceGreen
-from aggregator.text import exact_block, truncate
 
 _BYTES = 2_000  # A program can send a record that imitates a CI failure, with any text.
 

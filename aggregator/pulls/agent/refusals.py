@@ -9,13 +9,13 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from aggregator.base.text import restore, truncate
 from aggregator.github.calls import Comment, ListComments, ReadRights, Steps, ask
 from aggregator.github.failures import Failure
 from aggregator.github.markers import is_own_comment
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.fix import Fix
 from aggregator.redact import redact_public
-from aggregator.text import restore, truncate
 
 _TASK = """
 # An earlier attempt was refused

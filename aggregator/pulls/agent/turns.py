@@ -5,13 +5,13 @@ import re
 
 from msgspec.structs import replace
 
+from aggregator.base.text import exact_block, inline, restore, truncate
 from aggregator.pulls.agent.explanation import read_explanation
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.files.diff import write_diff
 from aggregator.pulls.fix import Checked, Checkout, Comparison, Fix
 from aggregator.pulls.rounds.revision import LOG_BYTES, shorten_diffs
 from aggregator.redact import redact_public, redact_strictly
-from aggregator.text import exact_block, inline, restore, truncate
 
 _TASK = """
 # Your second turn

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from aggregator.base.text import truncate
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.patterns import Matcher, Pattern
 from aggregator.output.categories import CATEGORIES, match_rule
@@ -9,7 +10,6 @@ from aggregator.pulls.causes.advice import ADVICE
 from aggregator.pulls.causes.classify import cut
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
-from aggregator.text import truncate
 
 LINE_CHARS = 1_000  # as in a log; a longer line could make a pattern too slow, and disable it
 CATEGORY_BYTES, ADVICE_BYTES = 100, 1_000

@@ -6,6 +6,8 @@ from statistics import median
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import rfc3339, truncate
 from aggregator.github.calls import SaveDecision
 from aggregator.knowledge.deploys.releases import find_spans
 from aggregator.knowledge.totals import Knowledge, all_totals, signatures_of
@@ -16,8 +18,6 @@ from aggregator.pulls.comments.requests import TITLE_BYTES, read_request
 from aggregator.pulls.reverts.reverted import is_revert
 from aggregator.state import PullRecord, SharedState, canonical, kinds
 from aggregator.state.fixes import MergedFix
-from aggregator.steps import Slowly
-from aggregator.text import rfc3339, truncate
 
 MERGED = ("merged", "merged-changed")
 # A merged fix of these fixers proves the cause. That of a coding agent does not say what it was.

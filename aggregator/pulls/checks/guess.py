@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator, Mapping
 from shlex import join, quote
 from typing import Any
 
+from aggregator.base.text import UNREADABLE
 from aggregator.ci.workflows import as_list, as_map
 from aggregator.pulls.checks.tools import prepare_tools, read_versions
 from aggregator.pulls.fix import folders_above, is_for_development
 from aggregator.pulls.fixers.python.manifest import Unreadable, dig, read_ini
-from aggregator.text import UNREADABLE
 
 FOR_TESTS = ("test", "tests", "testing", "dev")  # names of extras and groups
 OTHERS = {"go.mod": "go test ./...", "Cargo.toml": "cargo test", "pom.xml": "mvn --batch-mode test"}

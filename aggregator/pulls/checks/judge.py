@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
+from aggregator.base.text import brief, code_span, join_with_and, plain, truncate, word
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.fix import Checked, Comparison
 from aggregator.redact import redact_public, redact_strictly
-from aggregator.text import brief, code_span, join_with_and, plain, truncate, word
 
 CANNOT_RUN = "the check cannot run on the unchanged files: "  # begins a reason
 NAME_BYTES = 150  # a reason with three names must fit into a decision

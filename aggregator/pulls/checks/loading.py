@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from enum import IntEnum
 from shlex import join, quote
 
+from aggregator.base.text import truncate
 from aggregator.pulls.fix import Checked, Load, folders_above, script
 from aggregator.redact import redact_strictly
-from aggregator.text import truncate
 
 _ERROR = re.compile(r"^[\w.]{0,200}(?:Error|Exception|Configured|Ready)\b.*", re.MULTILINE)
 _LACKS_NAME = re.compile(

@@ -8,6 +8,7 @@ either, because a guess runs all tests.
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from aggregator.base.text import brief, code_span
 from aggregator.ci.logs.facts import read_facts
 from aggregator.pulls.checks.guess import find_folder, guess_checks
 from aggregator.pulls.checks.workflows import Candidate, Wanted, find_job_with_services, rank_runs
@@ -15,7 +16,6 @@ from aggregator.pulls.fix import find_files
 from aggregator.pulls.fixers.python.manifest import Unreadable
 from aggregator.pulls.fixers.python.project import find_allowed_minors, find_project_pythons
 from aggregator.records.record import ErrorRecord
-from aggregator.text import brief, code_span
 
 CHECKS = 3  # each one may take minutes to fail
 SCRIPT_CHARS = 8_000

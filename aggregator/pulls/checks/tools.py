@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from shlex import join, quote
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 
 VENV = 'python3 -m venv "$TMPDIR/tests"\n. "$TMPDIR/tests/bin/activate"'
 # They get an environment of their own, because they remove packages from that of the tests.

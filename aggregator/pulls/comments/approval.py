@@ -11,7 +11,8 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Head, ListComments, ReadIssue, Steps, ask, save_decision, try_ask
 from aggregator.github.markers import has_event
 from aggregator.issues.listing import comment_once
@@ -25,7 +26,6 @@ from aggregator.pulls.proposing.description import explain_for_approval
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.restraint import OPEN
 from aggregator.pulls.reverts.reverted import REVERT
-from aggregator.reason import Reason
 from aggregator.state import PullRecord, SharedState, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.fixes import ShownDiff

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
+from aggregator.base.text import prose
 from aggregator.github.calls import EditIssue, Issue, ReadIssue, SaveOrder, Steps, ask, try_ask
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import ReadPull
@@ -27,7 +28,6 @@ from aggregator.redact import redact_public
 from aggregator.state import PullRecord, SharedState, joined, kinds
 from aggregator.state.conversation import Conversation, RoundRequest
 from aggregator.state.declaration import Change
-from aggregator.text import prose
 
 LOST = (
     "the result of the coding agent was lost when its machine stopped or handed over. "

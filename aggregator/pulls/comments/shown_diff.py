@@ -3,11 +3,11 @@
 import re
 from bisect import bisect_right
 
+from aggregator.base.text import BREAK, brief, code_span, fenced, own_block, plural
 from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.files.diff import write_diff
 from aggregator.pulls.fix import Change, Checked, Checkout, hash_blob
 from aggregator.redact import redact_text
-from aggregator.text import BREAK, brief, code_span, fenced, own_block, plural
 
 ROOM = 50_000  # bytes for all diffs; GitHub takes 65,536 characters
 WORKFLOW_ROOM = 30_000  # workflows are shown whole, or their fix is refused

@@ -9,9 +9,10 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, cast
 
+from aggregator.base.commands import Command, show
+from aggregator.base.text import truncate
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.record import failed_job_of, key_line_of
-from aggregator.commands import Command, show
 from aggregator.github.calls import Issue
 from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.agent.guides import describe_guides
@@ -24,7 +25,6 @@ from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import request_and_task
 from aggregator.redact import REDACTED, redact_strictly
 from aggregator.signature import sign
-from aggregator.text import truncate
 
 ENGINE = "engine"  # in place of the name of a fixer
 UNREVIEWED = "A coding agent or a script wrote this change, and no person has reviewed it."

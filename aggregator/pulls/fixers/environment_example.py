@@ -3,13 +3,13 @@
 import re
 from collections.abc import Mapping
 
+from aggregator.base.text import join_with_and
 from aggregator.output.categories import is_plain_key_error, is_request_key_error
 from aggregator.pulls.causes.classify import text_of
 from aggregator.pulls.files.sources import is_run
 from aggregator.pulls.fix import Checkout, Fix, NoFix, find_files, find_raising_file, folders_above
 from aggregator.pulls.fixers.insert import insert_line
 from aggregator.records.record import ErrorRecord
-from aggregator.text import join_with_and
 
 _NAME = r"[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+"
 # `os.environ["REDIS_URL"]` says only the name. Most projects write a message of their own.

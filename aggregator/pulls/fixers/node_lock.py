@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from shlex import join, quote
 from typing import NamedTuple
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 from aggregator.pulls.fix import folders_above, run_in, script
 
 LOCKS = ("package-lock.json", "pnpm-lock.yaml", "yarn.lock")

@@ -13,6 +13,8 @@ outage |
 from collections.abc import Collection
 from typing import NamedTuple
 
+from aggregator.base.steps import Slowly
+from aggregator.base.times import DAY, WEEK
 from aggregator.ci.states.shared import find_error
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.github.calls import Steps
@@ -32,8 +34,6 @@ from aggregator.pulls.proposing.bases import list_red
 from aggregator.state import joined
 from aggregator.state.ci import CiError
 from aggregator.state.closing import Closing
-from aggregator.steps import Slowly
-from aggregator.times import DAY, WEEK
 
 QUIET, RETURNED, UNTOLD = "quiet", "returned", "untold"
 NEWS_AGE = 2 * WEEK  # a merge that is older when the fleet first looks at it gets no comment

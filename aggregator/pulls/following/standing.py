@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from aggregator.base.text import escape_controls, truncate
 from aggregator.github.calls import Steps, save_decision
 from aggregator.pulls.calls import GOOD, CommitCheck, Pull
 from aggregator.pulls.following.readiness import judge_checks
@@ -11,7 +12,6 @@ from aggregator.pulls.proposing.restraint import OPEN
 from aggregator.redact import redact_text
 from aggregator.state import PullRecord, SharedState, kinds
 from aggregator.state.standing import Standing
-from aggregator.text import escape_controls, truncate
 
 NAMES, NAME_BYTES = 10, 80  # in each list, because other nodes refuse a large decision
 UNKNOWN = Standing()

@@ -6,13 +6,13 @@ holds until the failure ends, so an old `/fix` never starts a fix for a later fa
 
 from collections.abc import Iterator
 
+from aggregator.base.reason import Reason
 from aggregator.ci.calls import ReadRef
 from aggregator.ci.runs import JOB_CHARS, hash_branch
 from aggregator.ci.states.shared import find_error
 from aggregator.github.calls import Head, ReadHead, Steps, ask
 from aggregator.github.failures import Rejected
 from aggregator.pulls.proposing.restraint import OPEN, records
-from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job
 from aggregator.state import PullRecord, SharedState, joined, kinds
 from aggregator.state.ci import CiError, Position

@@ -5,10 +5,10 @@ because only the sandbox knows the real amount, and it may die before it tells. 
 corrects the amount.
 """
 
+from aggregator.base.times import DAY
 from aggregator.github.calls import Steps, save_decision
 from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import AgentRun
-from aggregator.times import DAY
 
 RAN = "the coding agent has run, and its result waits for GitHub; another machine would wait for a day"
 MOST_CENTS = 10**8  # of one run; the sandbox may report any number

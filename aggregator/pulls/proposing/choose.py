@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.issues.task import DraftLimits, FilingTask
 from aggregator.issues.text.content import bundle
 from aggregator.knowledge.totals import Knowledge, Policy, known_brief, services_of
@@ -16,7 +17,6 @@ from aggregator.pulls.proposing.recurring import is_fixable, read_round
 from aggregator.pulls.reverts.reverted import is_revert
 from aggregator.state import FactKey, PullRecord, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.fixes import FixRequest
-from aggregator.steps import Slowly
 
 AT_ONCE = 50  # errors for which a run looks for a fix
 OUTAGE = (

@@ -8,14 +8,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from aggregator.commands import Command, show
-from aggregator.pulls.agent.explanation import read_explanation
-from aggregator.pulls.checks.comparison import list_once
-from aggregator.pulls.checks.judge import list_names
-from aggregator.pulls.fix import Checked, Comparison, Fix, Proof
-from aggregator.pulls.fixers.engine import ENGINE, UNREVIEWED
-from aggregator.redact import redact_public, redact_strictly
-from aggregator.text import (
+from aggregator.base.commands import Command, show
+from aggregator.base.text import (
     brief,
     code_span,
     fenced,
@@ -26,6 +20,12 @@ from aggregator.text import (
     prose,
     truncate,
 )
+from aggregator.pulls.agent.explanation import read_explanation
+from aggregator.pulls.checks.comparison import list_once
+from aggregator.pulls.checks.judge import list_names
+from aggregator.pulls.fix import Checked, Comparison, Fix, Proof
+from aggregator.pulls.fixers.engine import ENGINE, UNREVIEWED
+from aggregator.redact import redact_public, redact_strictly
 
 PARTIAL = "This fix is partial."  # After the merge, the node finds these words in the description.
 NAMES = 20  # One list in a description names at most this many tests or files.

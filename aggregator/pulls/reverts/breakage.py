@@ -7,6 +7,8 @@ flake clears the merge.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from aggregator.base.text import code_span, truncate
+from aggregator.base.times import DAY
 from aggregator.ci.calls import ListJobs, ListRuns, NewAnalyzer, ReadRun
 from aggregator.ci.runs import COMMIT_CHARS, RED, Run, Scope
 from aggregator.ci.states.shared import read_errors
@@ -16,8 +18,6 @@ from aggregator.pulls.calls import ListChecks
 from aggregator.pulls.following.merges import Merge, find_parent
 from aggregator.redact import hide_quoted_values, redact_public
 from aggregator.state.ci import CiError
-from aggregator.text import code_span, truncate
-from aggregator.times import DAY
 
 WATCHED = 7 * DAY  # after a merge; a quiet repository may need that long for its next run
 LATE_RUNS = DAY  # after a merge, in which its commit may still get a first run

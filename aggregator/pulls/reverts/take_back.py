@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import brief, code_span, word
 from aggregator.github.calls import Compute, Steps, ask
 from aggregator.github.failures import Rejected
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
@@ -24,12 +26,10 @@ from aggregator.pulls.proposing.recurring import read_round
 from aggregator.pulls.proposing.restraint import OPEN, describe_limits, records, why_off
 from aggregator.pulls.reverts.reverted import REVERT, revert_group
 from aggregator.pulls.reverts.undo import Undo, read_undo
-from aggregator.reason import Reason
 from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord
 from aggregator.state.aftermath import RevertOrder
 from aggregator.state.fixes import FixRequest
-from aggregator.text import brief, code_span, word
 
 
 class RevertAttempt(NamedTuple):

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
+from aggregator.base.text import brief, code_span, join_with_and
 from aggregator.github.calls import Compute, Steps, ask
 from aggregator.pulls.fix import Change, Checked, Checkout, NoFix, folders_above, is_for_development
 from aggregator.pulls.following.merges import ListTreeFiles, ReadBlob, TreeFile
-from aggregator.text import brief, code_span, join_with_and
 
 FILE, EXECUTABLE = "100644", "100755"
 MOST_FILES, MOST_BYTES = 50, 16 * 2**20  # each file takes two requests

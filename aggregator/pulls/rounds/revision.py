@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.text import brief, code_span, exact_block, join_with_and, plural, truncate
 from aggregator.github.calls import Call, Compute, Steps, ask
 from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import PushCommit
@@ -27,7 +28,6 @@ from aggregator.pulls.rounds.red_checks import RedCheck
 from aggregator.pulls.rounds.words import Words
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.state import SharedState
-from aggregator.text import brief, code_span, exact_block, join_with_and, plural, truncate
 
 # of the parts of a task, because a model's input costs money
 DIFF_BYTES, FILE_DIFF_BYTES, LOG_BYTES, ALL_WORDS_BYTES = 40_000, 10_000, 4_000, 40_000

@@ -8,11 +8,11 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from aggregator.base.text import truncate
 from aggregator.github.calls import Call, ReadRights, Steps, ask, try_ask
 from aggregator.pulls.calls import ListReviews, Review
 from aggregator.redact import redact_public
 from aggregator.state.conversation import RoundRequest
-from aggregator.text import truncate
 
 WORDS_BYTES = 16_000  # of one request
 MOST_REMARKS = 100  # of one review

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from hashlib import blake2b
 from typing import Any
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.access import explain_denial
 from aggregator.client.connection import JsonLines, connect
 from aggregator.client.settings import Settings, read_variable, socket_paths, spool_directory, trim

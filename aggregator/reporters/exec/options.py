@@ -42,7 +42,7 @@ WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
 
 def execute(arguments: Sequence[str], use_config: Callable[[str], None]) -> int:
     """Run the command whatever fails here, and return its exit status. `use_config` applies the file of `--config`."""
-    from aggregator.limits import SEVERITIES
+    from aggregator.base.limits import SEVERITIES
 
     options: dict[str, str] = {}
     command = list(arguments)

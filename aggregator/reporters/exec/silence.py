@@ -5,6 +5,7 @@ The time is counted in ticks of the relay and not read from a clock, so it stand
 
 from collections.abc import Callable, Sequence
 
+from aggregator.base.times import format_duration
 from aggregator.client.build import describe_command
 from aggregator.client.hang import EXPECTED_LIMIT, read_limit, report_hang
 from aggregator.client.settings import read_variable
@@ -25,7 +26,6 @@ from aggregator.reporters.job import (
     prepare_client,
     starts_ranks,
 )
-from aggregator.times import format_duration
 
 TICKS_PER_LIMIT = 50
 SHORTEST_TICK, LONGEST_TICK = 0.05, 5.0  # seconds

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output.entries import read_head, remove_data
 from aggregator.output.finding import Finding
 from aggregator.output.lines import LINE_BYTES

@@ -12,7 +12,7 @@ import os
 import socket
 import time
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.connection import LENGTH_BYTES, JsonLines, choose_codec
 from aggregator.client.spool import replace_file
 

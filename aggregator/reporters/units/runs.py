@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client import journal
 from aggregator.client.settings import Settings
 from aggregator.reporters.units.failed_unit import Ending, report_unit

@@ -3,13 +3,13 @@
 import heapq
 from collections import Counter
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.counts.tally import Total
 from aggregator.issues.due.thresholds import find_thresholds, is_ruled, threshold_for
 from aggregator.knowledge.totals import Knowledge, Policy, known_total, signatures_of
-from aggregator.reason import Reason
 from aggregator.state import kinds
-from aggregator.steps import Slowly
 from node.api.errors.index import ErrorIndex, OwnErrors
 from node.api.schemas.errors import Listed
 from node.api.schemas.issues import Held

@@ -1,10 +1,10 @@
 """Turns the facts that the filer has recorded about an error's code into their JSON."""
 
+from aggregator.base.text import rfc3339
 from aggregator.counts.release_names import shorten_release
 from aggregator.issues.text.provenance_text import comparison_url, line_url
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import SharedState
-from aggregator.text import rfc3339
 from node.api.schemas.code import CodeFacts, CommitRow
 
 

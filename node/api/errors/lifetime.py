@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
+from aggregator.base.text import rfc3339
 from aggregator.counts.months import add_months, count_by_month, list_kept_months, make_month
 from aggregator.counts.trend import Part
 from aggregator.issues.life.filed import is_closed
 from aggregator.knowledge.first_seen import FirstSeen
 from aggregator.state import joined
-from aggregator.text import rfc3339
 from node.api.errors.index import OwnErrors
 from node.api.schemas.errors import Lifetime, MonthCount
 

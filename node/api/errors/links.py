@@ -4,12 +4,12 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.signature.s1 import sign_and_describe
 from aggregator.state.links import Link
-from aggregator.steps import Slowly
 from node.api.schemas.errors import LinkRow
 
 

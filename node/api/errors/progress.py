@@ -7,13 +7,13 @@ until the counts of its error, a decision about it, or the settings change.
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly, finish
 from aggregator.issues.due.verdict import find_repositories
 from aggregator.issues.life.returns import Progress, is_resolved, judge_progress
 from aggregator.knowledge.totals import Knowledge, signatures_of
-from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, kinds
 from aggregator.state.shared import Entry
-from aggregator.steps import Slowly, finish
 
 if TYPE_CHECKING:
     from node.api.issues.filers import Filers

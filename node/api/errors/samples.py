@@ -14,7 +14,7 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.counts.release_names import is_same_release
 from aggregator.counts.tally import Seen
 from aggregator.occurrences.findings import Findings, Question, combine, count_tags, shorten_name

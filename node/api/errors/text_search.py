@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import BREAK
 from aggregator.counts.catalog import Entry, keep
 from aggregator.knowledge.totals import Knowledge
 from aggregator.search.details import ANY
@@ -12,8 +14,6 @@ from aggregator.search.query import FILTERS, WORDS, Pair, find_pairs, read_words
 from aggregator.state.lookups import joined, patterns_of
 from aggregator.state.outages import all_outages, is_outage, outage_title
 from aggregator.state.patterns import is_pattern
-from aggregator.steps import Slowly
-from aggregator.text import BREAK
 from node.clock import run_in_slices
 from node.store.sample_index import SampleIndex
 

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
+from aggregator.base.text import rfc3339
 from aggregator.issues.faults.holds import may_be_held
 from aggregator.issues.faults.machines import find_hold_candidates, identify_fault
 from aggregator.issues.life.endings import last_seen
 from aggregator.knowledge.totals import signatures_of
 from aggregator.machines.faults import sign_fault
-from aggregator.reason import Reason
-from aggregator.steps import Slowly
-from aggregator.text import rfc3339
 from node.api.errors.index import OwnErrors
 from node.api.schemas.faults import FaultRow, MachineHealth, OwnFault
 from node.api.services import CommonServices

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
+from aggregator.base.text import rfc3339
 from aggregator.cluster.membership import NEVER
 from aggregator.cluster.replica import Replica
 from aggregator.state import machine_name
 from aggregator.state.light import LightArchive, LightMachine
-from aggregator.text import rfc3339
 from node.api.schemas.fleet import LightRow, LightSummary
 
 LATEST = 10  # machines in a brief list

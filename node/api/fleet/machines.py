@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.cluster.absence import Absence
 from aggregator.cluster.features import FEATURES, find_missing
 from aggregator.cluster.messages import Presence
-from aggregator.reason import Reason
 from aggregator.state import machine_name
-from aggregator.text import rfc3339
 from node.api.issues.obstacles import ABSENT
 from node.api.schemas.fleet import Leading, PeerRow, Runner
 from node.api.schemas.issues import Obstacle

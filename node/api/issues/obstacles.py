@@ -3,8 +3,8 @@
 from collections.abc import Container, Iterable, Mapping
 from typing import TYPE_CHECKING
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.messages import Presence
-from aggregator.reason import Reason
 from aggregator.state import kinds, machine_name
 from node.api.schemas.issues import Obstacle
 from node.api.schemas.status import Finding

@@ -5,12 +5,12 @@ A doubt turns a pass into no verdict, whereas a warning only accompanies a verdi
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from aggregator.base.times import HOUR
 from aggregator.counts.catalog import Entry
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.releases.groups import HELD, Changes, ErrorInRelease
 from aggregator.releases.outages import OutageInRelease
-from aggregator.times import HOUR
 from node.api.words.answers import NAME
 
 _OVERFLOW = (

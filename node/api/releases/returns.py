@@ -3,12 +3,12 @@
 import structlog
 import trio
 
+from aggregator.base.steps import Slowly
 from aggregator.knowledge.totals import Knowledge, services_of, signatures_of
 from aggregator.releases.returns import add_returns
 from aggregator.state import canonical, kinds
 from aggregator.state.outages import is_outage
 from aggregator.state.returns import ReleaseReturn
-from aggregator.steps import Slowly
 from node.api.releases.readiness import why_not_ready
 from node.api.services import Services
 from node.clock import run_in_slices

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from aggregator.base.text import join_with_and
 from aggregator.counts.release_names import is_same_release
 from aggregator.knowledge.deploys.deployments import RunState
 from aggregator.knowledge.deploys.release_order import Release
 from aggregator.releases.groups import Changes, ReleaseReview
-from aggregator.text import join_with_and
 from node.api.schemas.releases import ErrorElsewhere, ReleaseFilter
 from node.api.words.answers import NAME
 from node.api.words.releases import name_version

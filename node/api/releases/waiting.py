@@ -7,6 +7,7 @@ command has waited, and which full nodes were reachable at first.
 import heapq
 from collections.abc import Mapping, Sequence
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.catalog import Entry, keep
 from aggregator.counts.facets import count_facets
 from aggregator.counts.trend import parts_of
@@ -15,7 +16,6 @@ from aggregator.knowledge.totals import Knowledge, known_outline
 from aggregator.releases.groups import Changes
 from aggregator.state import canonical
 from aggregator.state.lookups import rules_of
-from aggregator.steps import Slowly
 from node.api.schemas.releases import ErrorElsewhere
 from node.api.services import Services
 

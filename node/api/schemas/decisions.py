@@ -4,7 +4,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 from node.api.schemas.errors import IssueRef
 from node.api.schemas.patterns import PatternRow
 from node.upgrade.fields import OldRuled

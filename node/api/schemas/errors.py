@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.search.filters import ERROR_FILTERS, spell_states
 from aggregator.search.query import FILTERS, find_pairs, tidy
 from node.api.schemas.code import CodeFacts

@@ -4,7 +4,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from aggregator import limits
+from aggregator.base import limits
 
 
 class PatternRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator.rule import Rule
+from aggregator.base.rule import Rule
 
 
 class RuleRow(msgspec.Struct, frozen=True, kw_only=True):

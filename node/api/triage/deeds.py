@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import rfc3339
 from aggregator.issues.triage.lookups import describe_closing
 from aggregator.state import SharedState, canonical, issue_subject, kinds, machine_name
 from aggregator.state.commands import find_commands
 from aggregator.state.triage import Deed, make_deed, name_person
-from aggregator.steps import Slowly
-from aggregator.text import rfc3339
 from node.api.schemas.errors import DecisionRow
 from node.api.services import Services
 

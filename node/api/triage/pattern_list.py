@@ -4,6 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
+from aggregator.base.text import rfc3339
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import counted_name
 from aggregator.grouping.patterns.book import find_value
@@ -14,8 +16,6 @@ from aggregator.signature.values import Q
 from aggregator.state import joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of
 from aggregator.state.patterns import VALUE_CHARS, VALUES, Pattern, is_pattern
-from aggregator.steps import Slowly
-from aggregator.text import rfc3339
 from node.api.errors.timeline import author_of
 from node.api.schemas.patterns import MatchRequest, PatternRow
 from node.api.services import CommonServices

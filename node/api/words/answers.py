@@ -6,15 +6,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, cast
 
-from aggregator.limits import HISTORY_DAYS
-from aggregator.reason import Reason
-from aggregator.text import clock_time, count_machines, plural
-from aggregator.times import DAY, HOUR, MINUTE, describe_duration, seconds_since
+from aggregator.base.limits import HISTORY_DAYS
+from aggregator.base.reason import Reason
+from aggregator.base.text import clock_time, count_machines, plural
+from aggregator.base.times import DAY, HOUR, MINUTE, describe_duration, seconds_since
+from aggregator.base.width import cut
 from node.api.schemas.errors import DecisionRow, ErrorRow, Event, IssueRef, Listed, Shares
 from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
 from node.api.schemas.status import Status
-from node.api.words.width import cut
 
 NAME = 11  # characters of the name of an error that people see
 _OF_OPEN_ISSUE = {

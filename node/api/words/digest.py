@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from aggregator.text import how_often, join_with_and, plural
+from aggregator.base.text import how_often, join_with_and, plural
 from node.api.schemas.digest import Digest, DigestError, Reminder
 from node.api.words.answers import NAME
 

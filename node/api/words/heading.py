@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from node.api.schemas.errors import CallerRow, ErrorRow, Lifetime, LinkRow
 from node.api.schemas.patterns import PatternRow
 

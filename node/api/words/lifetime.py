@@ -2,10 +2,10 @@
 
 from datetime import date, datetime
 
+from aggregator.base.text import long_date
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.months import KEPT_MONTHS
 from aggregator.counts.release_names import shorten_release
-from aggregator.text import long_date
 from node.api.schemas.errors import Lifetime, MonthCount
 from node.api.words.answers import list_originals
 

@@ -1,6 +1,6 @@
 """Patterns in words for people. The command line and the web page share them."""
 
-from aggregator.text import plural
+from aggregator.base.text import plural
 from node.api.schemas.patterns import PatternMerge, PatternRow
 from node.api.words.answers import NAME, ago, mute_text
 

@@ -1,7 +1,7 @@
 """The verdict on a release in words for people. The command line and the web page share them."""
 
+from aggregator.base.text import join_with_and, plural
 from aggregator.counts.release_names import shorten_release
-from aggregator.text import join_with_and, plural
 from node.api.schemas.releases import ErrorGroup, ReleaseError, ReleaseRow, ServiceRelease
 
 NO_RELEASES = "No program has named a release in the last 30 days."

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from aggregator.rule import Rule
+from aggregator.base.rule import Rule
 from node.api.schemas.rules import RuleRow
 
 

@@ -2,11 +2,11 @@
 
 import time
 
-from aggregator.limits import HISTORY_DAYS
+from aggregator.base.limits import HISTORY_DAYS
+from aggregator.base.text import join_with_and, truncate
+from aggregator.base.times import DAY, describe_duration, format_duration, read_duration, seconds_since
 from aggregator.search.filters import ERROR_FILTERS, spell_states
 from aggregator.search.query import find_pairs, remove_pairs, unwrap
-from aggregator.text import join_with_and, truncate
-from aggregator.times import DAY, describe_duration, format_duration, read_duration, seconds_since
 from node.api.schemas.errors import ErrorFilter, ErrorPage
 from node.api.words.answers import ONLY_SAMPLES, safe
 

@@ -10,13 +10,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from aggregator.base.commands import show
+from aggregator.base.text import escape_controls
 from aggregator.ci.logs.advice import split_advice
 from aggregator.ci.logs.analyze import CHUNK, Analysis, Analyzer
 from aggregator.ci.logs.own_commands import choose_fixer, name_fixer
 from aggregator.ci.logs.patterns import Matcher
-from aggregator.commands import show
 from aggregator.redact import redact_lines, redact_text
-from aggregator.text import escape_controls
 from node.ci.cli.address import read_address
 from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled
 from node.cli.command import Answer, Cli, Problem, Usage

@@ -6,6 +6,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.ci.calls import ListRuns
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.failures import describe_job, find_failures, read_attempt
@@ -15,7 +16,6 @@ from aggregator.ci.runs import Job, Run
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import redact_text
-from aggregator.steps import finish
 from node.ci.cli.analyze import read_log
 from node.ci.cli.run import perform, with_run
 from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled

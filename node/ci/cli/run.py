@@ -9,6 +9,8 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.ci.calls import ListJobs, ListWorkflows, NewAnalyzer, ReadRun
 from aggregator.ci.issues.report import Report, marker_key_of
 from aggregator.ci.issues.text import WITHOUT_FLEET
@@ -19,10 +21,8 @@ from aggregator.ci.watching.tags import Tags
 from aggregator.github.calls import Call, Compute, Elapsed, ReadSample, SaveDecision, SaveFact
 from aggregator.github.failures import Failure, advise_on_refusal, lacks_permission
 from aggregator.issues.task import FilingSettings, Outcome
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
-from aggregator.steps import finish
 from node.ci.cli.address import host_of, read_address
 from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled
 from node.ci.settings import scope_of

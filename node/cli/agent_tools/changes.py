@@ -5,8 +5,8 @@ import threading
 import time
 from datetime import datetime
 
-from aggregator.text import plural
-from aggregator.times import HOUR
+from aggregator.base.text import plural
+from aggregator.base.times import HOUR
 from node.api.client import Client, Refused
 from node.api.rate_limit import SlidingLimit
 from node.api.schemas.decisions import DecisionRequest, Ruled

@@ -10,10 +10,10 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.base.text import restore
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.tally import counted_name
 from aggregator.redact import hide_quoted_values
-from aggregator.text import restore
 from node.api.client import Client
 from node.api.schemas.errors import Detail, ErrorFilter
 from node.api.schemas.releases import (

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
+from aggregator.base.text import plural
 from aggregator.counts.affected import users
 from aggregator.counts.release_names import shorten_release
-from aggregator.text import plural
 from node.api.schemas.errors import (
     CallerRow,
     Detail,

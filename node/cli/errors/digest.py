@@ -3,10 +3,10 @@
 import shutil
 import sys
 
-from aggregator.text import restore
+from aggregator.base.text import restore
+from aggregator.base.width import cut, display_width
 from node.api.schemas.digest import Digest
 from node.api.words.digest import Line, write_digest
-from node.api.words.width import cut, display_width
 from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, NARROW, paint, safe, wrap
 

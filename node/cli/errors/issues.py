@@ -1,6 +1,6 @@
 """Verbs about issues: issues and bundles."""
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
 from node.api.words.answers import NAME, SHORT_REASONS, ago, count_text
 from node.cli.command import Answer, Cli
 from node.cli.tables import table

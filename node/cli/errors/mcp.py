@@ -15,13 +15,13 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.base.text import restore
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import hide_quoted_values
 from aggregator.search.filters import ERROR_FILTERS
 from aggregator.search.keys import NAMES
-from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.schemas.occurrences import OccurrenceRow

@@ -8,9 +8,10 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from aggregator.base.text import join_with_and, plural
+from aggregator.base.times import read_duration
+from aggregator.base.width import display_width
 from aggregator.counts.release_names import is_same_release, shorten_release
-from aggregator.text import join_with_and, plural
-from aggregator.times import read_duration
 from node.api.client import InvalidRequest, Refused, Unreachable
 from node.api.schemas.releases import (
     ErrorGroup,
@@ -23,7 +24,6 @@ from node.api.schemas.releases import (
 from node.api.words import releases as words
 from node.api.words.callers import MUTED_BEFORE, describe_judged_caller
 from node.api.words.links import describe_link, explain_links, write_split_command
-from node.api.words.width import display_width
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
 from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
 from node.config import SetupError

@@ -3,9 +3,9 @@
 import time
 from collections.abc import Iterable
 
+from aggregator.base.text import rfc3339
 from aggregator.client.disks import is_out_of_space, measure_fullest_disk
 from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
-from aggregator.text import rfc3339
 from node.api.client import Refused, Unreachable
 from node.api.schemas.faults import MachineHealth, OwnFault
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, complain

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from aggregator.times import DAY, read_duration
+from aggregator.base.times import DAY, read_duration
 from node import identity
 from node.api.client import Unreachable, connect
 from node.cli.command import PROBLEM, Answer, Cli, Problem, Usage, become_owner

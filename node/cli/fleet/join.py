@@ -12,9 +12,9 @@ from pathlib import Path
 import msgspec
 import trio
 
+from aggregator.base.decoding import decode_text
+from aggregator.base.text import plural
 from aggregator.cluster.invitation import PREFIXES, BadToken, Token
-from aggregator.output.decoding import decode_text
-from aggregator.text import plural
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.init import find_missing, is_running, make_config, make_directory
 from node.cli.settings.config import target

@@ -3,9 +3,9 @@
 import sys
 from collections.abc import Sequence
 
-from aggregator import limits
-from aggregator.reason import Reason
-from aggregator.text import plural
+from aggregator.base import limits
+from aggregator.base.reason import Reason
+from aggregator.base.text import plural
 from node.api.schemas.errors import Listed
 from node.api.schemas.fleet import Leading, LightRow
 from node.api.schemas.status import NOT_JOINED, UNREADABLE_SPOOL, DeliveryStatus, Status

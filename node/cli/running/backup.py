@@ -14,7 +14,7 @@ from typing import IO
 import msgspec
 
 from aggregator import __version__
-from aggregator.text import join_with_and
+from aggregator.base.text import join_with_and
 from node import identity
 from node.backup.file import FILES, FORMAT, BadBackup, Manifest, peek_manifest, write_backup
 from node.backup.settings import collect_settings

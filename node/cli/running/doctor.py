@@ -7,7 +7,7 @@ import sys
 import structlog
 import trio
 
-from aggregator.text import plural
+from aggregator.base.text import plural
 from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, Unreachable
 from node.api.schemas.status import Finding
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage

@@ -4,8 +4,8 @@ import contextlib
 import re
 import sys
 
-from aggregator.reason import Reason
-from aggregator.text import plural
+from aggregator.base.reason import Reason
+from aggregator.base.text import plural
 from node.api.schemas.errors import Listed
 from node.api.schemas.issues import Panic, Planned, Summary
 from node.api.schemas.status import Notified, Reloaded

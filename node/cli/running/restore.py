@@ -11,7 +11,7 @@ from typing import IO, Any
 
 import msgspec
 
-from aggregator.text import join_with_and
+from aggregator.base.text import join_with_and
 from node.backup import swap
 from node.backup.file import BadBackup, Manifest, unpack_backup
 from node.backup.settings import adopt_settings, find_differences

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import tomlkit
 
-from aggregator.text import escape_controls
+from aggregator.base.text import escape_controls
 from node.ci.patterns import find_patterns_file, load_patterns
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
 from node.cli.settings.config import NO_REPOSITORY, Changed, change, changed_text, target

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Sequence
 
-from aggregator.times import BadTimeError, seconds_until
+from aggregator.base.times import BadTimeError, seconds_until
 from node.api.schemas.decisions import DecisionRequest
 from node.api.words.answers import mute_text
 from node.cli.command import Answer, Cli, Usage

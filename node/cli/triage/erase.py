@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from aggregator.text import join_with_and, plural
+from aggregator.base.text import join_with_and, plural
 from node.api.schemas.erase import Erased, EraseRequest
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.tables import NAME, safe, table

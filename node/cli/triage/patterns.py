@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from aggregator.text import plural
+from aggregator.base.text import plural
 from node.api.schemas.decisions import Ruled
 from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
 from node.api.words.answers import count_text

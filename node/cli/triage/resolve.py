@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
+from aggregator.base.text import plural
 from aggregator.state.outages import is_outage
-from aggregator.text import plural
 from node.api.schemas.decisions import DecisionRequest, Ruled
 from node.cli.command import Answer, Cli
 from node.cli.tables import NAME, safe, wrap

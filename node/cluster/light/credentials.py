@@ -7,12 +7,12 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.text import rfc3339
 from aggregator.cluster.invitation import merge_keys
 from aggregator.cluster.light.messages import Receipt
 from aggregator.cluster.light.proof import mark_light, proves_full_member
 from aggregator.cluster.membership import FLEET_KEY, Member, Roster
 from aggregator.counts.page import Page, message_to_sign
-from aggregator.text import rfc3339
 from node.cluster import fleet_file
 from node.cluster.fleet_file import FleetFile
 from node.identity import Identity, IdentityError, verify

@@ -11,6 +11,7 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.tally import counted_name
 from aggregator.grouping.callers.mistakes import may_be_mistake
 from aggregator.grouping.patterns import members
@@ -27,7 +28,6 @@ from aggregator.signature.s1 import Description, sign_and_describe
 from aggregator.state import Decision
 from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.patterns import Pattern, is_pattern
-from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices
 from node.grouping.patterns.naming import Naming
 from node.rest import wait_or_rest

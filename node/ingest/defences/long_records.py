@@ -3,8 +3,8 @@
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
+from aggregator.base.steps import Slowly
 from aggregator.records.record import BadRecord
-from aggregator.steps import Slowly
 from node.clock import Slice
 from node.ingest.messages import Sent
 

@@ -11,9 +11,9 @@ from typing import TypeVar
 
 import trio
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import EditIssue, ListNewer
 from aggregator.github.failures import Failure
-from aggregator.reason import Reason
 from node.ops.live.scratch import DUPLICATE, ISSUE, Mismatch, Scratch, Step
 from node.ops.live.steps import CONTENTS, ISSUES
 

@@ -11,8 +11,8 @@ from typing import Literal
 import msgspec
 import trio
 
+from aggregator.base.reason import Reason
 from aggregator.github.failures import Failure, advise_on_refusal, lacks_permission
-from aggregator.reason import Reason
 from node.ci.doctor_live import CI_STEPS
 from node.github.transcript import Exchange
 from node.ops.live.cleanup import plan_cleanup

@@ -10,10 +10,10 @@ from typing import NamedTuple, TypeVar
 
 import trio
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import OWN_BRANCHES, Call, Head
 from aggregator.github.claims import Claim, ref
 from aggregator.github.failures import Failure, Rejected, Unsure
-from aggregator.reason import Reason
 from node.github.access import GitHub
 
 T = TypeVar("T")

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from importlib import resources
 from pathlib import Path
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 from aggregator.pulls.fix import Toolbox
 from aggregator.signature.s1 import digest
 from node.config.schema import Pulls

@@ -6,8 +6,8 @@ The real agent asks from inside the sandbox, so the trial meets the same package
 import re
 from collections.abc import Mapping
 
+from aggregator.base.text import brief
 from aggregator.pulls.fix import Fix
-from aggregator.text import brief
 from node.api.schemas.status import Finding
 from node.config import SetupError
 from node.config.schema import Pulls

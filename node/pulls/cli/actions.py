@@ -14,6 +14,9 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
+from aggregator.base.text import UNREADABLE, brief, code_span, prose, truncate
 from aggregator.ci.runs import Run
 from aggregator.ci.template import ALLOW_PULLS
 from aggregator.github.calls import Call
@@ -35,12 +38,9 @@ from aggregator.pulls.comments.approval import make_proposal
 from aggregator.pulls.fix import hash_blob
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.propose import DIAGNOSIS_BYTES, NO_FIXER
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import redact_public
-from aggregator.steps import finish
-from aggregator.text import UNREADABLE, brief, code_span, prose, truncate
 from node.ci.cli.run import connect, perform, read_settings, report_run, with_run
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.config import SetupError

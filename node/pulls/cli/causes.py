@@ -8,14 +8,14 @@ from typing import Any
 
 import msgspec
 
+from aggregator.base.text import UNREADABLE, plural
+from aggregator.base.times import describe_duration
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import text_of
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.pulls.causes.train import MOST, Example, Training, train
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
-from aggregator.text import UNREADABLE, plural
-from aggregator.times import describe_duration
 from node.api.client import Unreachable
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage, become_owner
 from node.cli.tables import table

@@ -7,8 +7,8 @@ import textwrap
 
 import msgspec
 
+from aggregator.base.text import escape_controls, restore
 from aggregator.pulls.proposing.description import Paragraph
-from aggregator.text import escape_controls, restore
 
 _WIDEST = 100  # columns
 _INDENT = " " * 4

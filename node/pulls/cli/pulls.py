@@ -10,6 +10,7 @@ from itertools import zip_longest
 
 import msgspec
 
+from aggregator.base.width import wrap_lines
 from aggregator.ci.logs.patterns import Pattern
 from aggregator.output.categories import Category
 from aggregator.pulls.causes.advice import ADVICE
@@ -19,7 +20,6 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_text
-from node.api.words.width import wrap_lines
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.errors.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table

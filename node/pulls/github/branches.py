@@ -8,12 +8,12 @@ from typing import Any
 import msgspec
 from github import Github
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call
 from aggregator.github.failures import Rejected
 from aggregator.pulls.fix import Change
 from aggregator.pulls.rounds.revision import Branch, ReadBranch
 from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark
-from aggregator.reason import Reason
 from node.github.client import get
 from node.github.comments import WireNewComment
 from node.github.errors import about_issue

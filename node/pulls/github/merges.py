@@ -6,6 +6,7 @@ from typing import Any
 
 from github import Github
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call
 from aggregator.github.failures import Rejected
 from aggregator.pulls.following.merges import (
@@ -16,7 +17,6 @@ from aggregator.pulls.following.merges import (
     ReadCommit,
     TreeFile,
 )
-from aggregator.reason import Reason
 from node.github.client import PER_PAGE, get
 from node.github.errors import about_issue
 from node.github.repository import Session

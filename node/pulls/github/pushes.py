@@ -10,10 +10,10 @@ from urllib.parse import quote, urlsplit
 from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.github.failures import Rejected, Unsure
 from aggregator.pulls.calls import PushCommit
-from aggregator.reason import Reason
-from aggregator.text import rfc3339
 from node.github.claims import AUTHOR, create_object
 from node.github.client import get, send
 from node.github.errors import says, text_of

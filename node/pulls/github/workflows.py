@@ -4,12 +4,12 @@ import base64
 
 import msgspec
 
+from aggregator.base.decoding import decode_text
+from aggregator.base.reason import Reason
 from aggregator.ci.workflows import is_workflow
 from aggregator.github.failures import Rejected
-from aggregator.output.decoding import decode_text
 from aggregator.pulls.calls import ListPullWorkflows
 from aggregator.pulls.following.statuses import is_for_pulls
-from aggregator.reason import Reason
 from node.github.repository import Session
 from node.pulls.github.conditional import poll_page
 

@@ -7,6 +7,7 @@ from typing import TypeVar
 
 import structlog
 
+from aggregator.base.reason import Reason
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.github.calls import Steps
 from aggregator.github.failures import NotSent, Rejected
@@ -20,7 +21,6 @@ from aggregator.pulls.reverts.breakage import find_breakage
 from aggregator.pulls.reverts.revert import revert_breakage
 from aggregator.pulls.reverts.reverted import revert_group
 from aggregator.pulls.reverts.take_back import RevertAttempt, take_back
-from aggregator.reason import Reason
 from node.ci.patterns import find_patterns_file, load_matchers
 from node.ci.settings import scope_of
 from node.clock import run_in_slices

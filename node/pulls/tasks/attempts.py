@@ -7,6 +7,8 @@ from typing import NamedTuple
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import truncate
 from aggregator.github.calls import Issue, ReadSample
 from aggregator.github.failures import NotSent
 from aggregator.issues.task import FilingTask
@@ -25,13 +27,11 @@ from aggregator.pulls.proposing import budget, restraint
 from aggregator.pulls.proposing.bases import describe_base, find_base
 from aggregator.pulls.proposing.choose import why_paused
 from aggregator.pulls.proposing.propose import CHECKING, NO_SAMPLE, WHY_BYTES, Proposal, hold_back, save
-from aggregator.reason import Reason
 from aggregator.records.hangs import is_hang
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, kinds
 from aggregator.state.fixes import Absence, BrokenCheck
-from aggregator.text import truncate
 from node.config import SetupError
 from node.context import Context
 from node.pulls.agent.setup import hash_settings

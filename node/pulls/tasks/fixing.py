@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.commands import Command
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.own_commands import OWN
 from aggregator.ci.logs.patterns import Pattern
-from aggregator.commands import Command
 from aggregator.github.calls import Call, Head, Issue, OldFile
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Cause, classify, text_of

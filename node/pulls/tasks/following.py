@@ -5,6 +5,7 @@ from collections import defaultdict
 import structlog
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import EditIssue
 from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import ListPulls, Pulls, ReadPull
@@ -16,7 +17,6 @@ from aggregator.pulls.proposing.propose import save
 from aggregator.pulls.proposing.recover import find_lost
 from aggregator.pulls.reverts.reverted import is_revert
 from aggregator.pulls.rounds.conversation import read_conversation, record_reviews
-from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.clock import run_in_slices
 from node.pulls.tasks.pull_tools import PullTools

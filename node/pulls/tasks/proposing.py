@@ -9,6 +9,9 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import brief
+from aggregator.base.times import DAY
 from aggregator.github.calls import Issue, RemoveLabel
 from aggregator.github.failures import Rejected
 from aggregator.issues.due.schedule import Place
@@ -37,11 +40,8 @@ from aggregator.pulls.proposing.restraint import describe_limits
 from aggregator.pulls.rounds.conversation import answer, group_requests, list_earlier, reply
 from aggregator.pulls.rounds.revision import Briefing, read_merged_diff
 from aggregator.pulls.rounds.words import read_words
-from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from aggregator.state.fixes import Absence
-from aggregator.text import brief
-from aggregator.times import DAY
 from node.clock import run_in_slices
 from node.pulls.tasks.attempts import NoProposal
 from node.pulls.tasks.fixing import Files

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import structlog
 import trio
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call, Head, ReadHead, Steps
 from aggregator.github.failures import NotSent
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
@@ -16,7 +17,6 @@ from aggregator.pulls.comments import approval
 from aggregator.pulls.following.follow import OpenPull
 from aggregator.pulls.proposing.bases import read_base
 from aggregator.pulls.proposing.choose import make_task
-from aggregator.reason import Reason
 from aggregator.state import PullRecord, kinds
 from node.clock import run_in_slices
 from node.config.read_only import list_private_paths

@@ -4,6 +4,8 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import prose
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.github.calls import EditIssue, Head, ReadIssue, try_ask
 from aggregator.github.failures import NotSent, Rejected
@@ -32,10 +34,8 @@ from aggregator.pulls.rounds.revision import (
     why_no_commit,
 )
 from aggregator.pulls.rounds.words import read_words
-from aggregator.reason import Reason
 from aggregator.redact import redact_public
 from aggregator.state.conversation import Round
-from aggregator.text import prose
 from node.ci.patterns import find_patterns_file, load_matchers
 from node.config import ConfigError
 from node.pulls.tasks.attempts import NoProposal

@@ -11,7 +11,9 @@ import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
+from aggregator.base.text import UNREADABLE
+from aggregator.base.times import DAY
 from aggregator.github.calls import Head
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.fix import Checked, Fix
@@ -20,8 +22,6 @@ from aggregator.signature.s1 import digest
 from aggregator.state import SharedState
 from aggregator.state.erasures import scopes_of
 from aggregator.state.lookups import erasures_of
-from aggregator.text import UNREADABLE
-from aggregator.times import DAY
 from node.clock import Clock
 from node.identity import IdentityError, write_key
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from aggregator.limits import SEVERITIES
+from aggregator.base.limits import SEVERITIES
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 

@@ -6,9 +6,9 @@ import time
 from contextlib import closing
 from random import Random
 
+from aggregator.base.times import DAY
 from aggregator.counts.months import Month, list_kept_months
 from aggregator.counts.sightings import Sighting
-from aggregator.times import DAY
 from node.store.month_tables import merge_months, merge_sightings
 from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.errors import SERVICES

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import trio
 
+from aggregator.base.reason import Reason
 from aggregator.cluster import invitation
-from aggregator.reason import Reason
 from node import identity
 from node.api.schemas.fleet import Ban
 from node.cluster import fleet_file

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.limits import CONNECTIONS
+from aggregator.base.limits import CONNECTIONS
 from node.store.store import READERS
 from tests.fleet.harness import DaemonProcess
 from tests.fleet.shop import eventually

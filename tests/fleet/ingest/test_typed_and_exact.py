@@ -2,7 +2,7 @@
 
 import time
 
-from aggregator.text import rfc3339
+from aggregator.base.text import rfc3339
 from node.cli.command import Cli
 from node.cli.errors.mcp import Tools
 

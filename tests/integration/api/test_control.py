@@ -13,15 +13,15 @@ import msgspec
 import pytest
 import trio
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly, finish
+from aggregator.base.text import rfc3339
 from aggregator.issues.creating.election import LONGEST
 from aggregator.issues.due import schedule
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.task import Outcome
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, issue_subject
-from aggregator.steps import Slowly, finish
-from aggregator.text import rfc3339
 from node.api.client import Client, Refused, Unreachable
 from node.api.commands import Commands
 from node.api.errors import index as error_index

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.notify.chat import LOOK_ALIKES
 from aggregator.records.otlp import read_exception
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
@@ -12,7 +13,6 @@ from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
 from aggregator.state import merge_subject
 from aggregator.state.patterns import Pattern
-from aggregator.steps import finish
 from node.api.errors.search import BadFilterError
 from node.api.schemas.errors import ErrorFilter
 from node.cli.errors.listing import page_text, search_text

@@ -2,9 +2,9 @@
 
 import pytest
 
+from aggregator.base.text import rfc3339
 from aggregator.state import kinds
 from aggregator.state.triage import Deed, IssueLog
-from aggregator.text import rfc3339
 from node.api.releases.warnings import IN_OUTAGE, YOUNG
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
 from aggregator.redact import redact_text
 from node.cli.fleet.init import init
 from node.cli.fleet.invite import invite

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
 from aggregator.state import PullRecord
 from aggregator.state.runs import Program
 from node.api.queries import Queries

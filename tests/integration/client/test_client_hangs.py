@@ -8,13 +8,13 @@ from datetime import timedelta
 import msgspec
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.client.hang import read_limit
 from aggregator.pulls.fixers.engine import describe
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import trace
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
-from aggregator.steps import finish
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import SECONDS, run, start
 

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.capture import Capture
 from aggregator.client.counters import Counters
 from aggregator.client.queue import BYTES, RecordQueue

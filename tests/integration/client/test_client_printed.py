@@ -6,10 +6,10 @@ import msgspec
 import pytest
 import trio
 
-from aggregator.limits import SEVERITIES
+from aggregator.base.limits import SEVERITIES
+from aggregator.base.steps import finish
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
-from aggregator.steps import finish
 from node.clock import SystemClock
 from tests.integration.fake_node import FakeNode
 from tests.integration.kit import ingesting

@@ -13,13 +13,13 @@ from random import Random
 import pytest
 
 import aggregator
+from aggregator.base.user_bit import bit_of
 from aggregator.client import api, queue
 from aggregator.client.build import hash_user
 from aggregator.client.sent_users import SentUsers
 from aggregator.counts.page import read_body
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
-from aggregator.user_bit import bit_of
 from node.store.count_tables import read_pages
 from tests.fleet.harness import DaemonProcess
 from tests.integration.client.test_folding import CONFIRMED, make_messages

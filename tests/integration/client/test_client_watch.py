@@ -8,7 +8,7 @@ import pytest
 import trio
 
 import aggregator
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client import api, client, queue
 from aggregator.client.counters import NO_ROOM
 from tests.integration.fake_node import PATIENCE, FakeNode

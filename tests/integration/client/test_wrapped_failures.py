@@ -5,7 +5,7 @@ import traceback
 import pytest
 from sentry_sdk.utils import event_from_exception
 
-from aggregator.limits import SEVERITIES
+from aggregator.base.limits import SEVERITIES
 from aggregator.output.stream import LogReader
 from tests.integration.kit import WINDOW
 from tests.integration.sdk_port import sdk_port

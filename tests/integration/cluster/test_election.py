@@ -13,6 +13,7 @@ import pytest
 import trio
 import trio.testing
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.messages import Presence, decode
 from aggregator.cluster.presence import PULSE, FirstSync
 from aggregator.cluster.replica import LocalNode, Replica
@@ -24,7 +25,6 @@ from aggregator.github.failures import NotSent
 from aggregator.github.markers import read_issue_marker
 from aggregator.issues.creating.election import ranked
 from aggregator.knowledge.totals import Knowledge
-from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, SharedState
 from node.cluster.service import Election
 from node.context import Context

@@ -5,8 +5,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.invitation import Token, make_key, read_token
-from aggregator.reason import Reason
 from node.cluster import fleet_file
 from node.cluster.fleet_file import FleetFile
 from node.cluster.join import (

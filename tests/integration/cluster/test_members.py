@@ -10,13 +10,13 @@ from unittest.mock import AsyncMock
 
 import trio
 
+from aggregator.base.reason import Reason
+from aggregator.base.text import rfc3339
 from aggregator.cluster.invitation import NetworkKey, make_key
 from aggregator.cluster.membership import Member, sign_ban
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync
 from aggregator.issues.creating.election import ranked
-from aggregator.reason import Reason
-from aggregator.text import rfc3339
 from node.api.fleet.machines import MemberList
 from node.api.schemas.fleet import PeerRow
 from node.cli.fleet.bans import ban, rotate_key

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 import structlog
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import AddComment, CreateIssue, ListIssues, ReadIssue
 from aggregator.github.failures import Rejected
 from aggregator.issues.task import Outcome
-from aggregator.reason import Reason
 from node.clock import SystemClock
 from node.config import ConfigError, load
 from node.config.live import LiveSettings

@@ -9,10 +9,10 @@ import trio
 from github import GithubException
 from github.Requester import Requester
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import AdvanceClaim, CreateClaim, ReadClaim
 from aggregator.github.claims import Claim, ref
 from aggregator.github.failures import Failure, GraphQLLimited, NotSent, Rejected, Unsure
-from aggregator.reason import Reason
 from tests.integration.github_world import ROOT, SHOP, World, claim, github_world
 
 REFS = "/git/refs"

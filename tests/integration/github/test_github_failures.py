@@ -8,8 +8,8 @@ import requests
 import urllib3.exceptions as urllib3_errors
 from github import GithubException
 
+from aggregator.base.reason import Reason
 from aggregator.github.failures import Failure, NotSent, Rejected, Unsure
-from aggregator.reason import Reason
 from node.github.errors import Moved, failure_of
 
 NOW = 1_800_000_000.0

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from github import GithubException
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import (
     AddComment,
     Call,
@@ -22,7 +23,6 @@ from aggregator.github.calls import (
 )
 from aggregator.github.failures import NotSent, Rejected, Unsure
 from aggregator.issues.task import OWN_LABEL
-from aggregator.reason import Reason
 from node.github.errors import about_moved_issue
 from tests.integration.github_world import SHOP, World, github_world
 

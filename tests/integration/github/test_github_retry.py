@@ -12,9 +12,9 @@ import trio.lowlevel
 import trio.testing
 from github import Github
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import ListIssues, ReadRights
 from aggregator.github.failures import NotSent, Unsure
-from aggregator.reason import Reason
 from node.clock import SystemClock
 from node.github.access import GitHub
 from node.github.client import GitHubClient

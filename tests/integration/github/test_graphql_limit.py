@@ -2,11 +2,11 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import CreateIssue, DuplicateOf
 from aggregator.github.failures import NotSent
 from aggregator.issues.code.calls import ReadObjects
 from aggregator.pulls.calls import MarkReady
-from aggregator.reason import Reason
 from node.config.live import LiveSettings
 from node.config.load import load
 from node.github import blame

@@ -4,9 +4,9 @@ from collections.abc import AsyncGenerator
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.markers import issue_marker
 from aggregator.issues.task import OWN_LABEL
-from aggregator.reason import Reason
 from tests.github.acts import issues
 from tests.integration.filing_process import KEY, LOGIN, started
 from tests.integration.github_world import SHOP, World, github_world

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.client.build import BOOT_ID, read_boot_id
 from aggregator.machines.wordings import FaultKind
 from aggregator.records.record import ErrorRecord
-from aggregator.steps import finish
 from node.identity import UNKNOWN_USER
 from node.ingest import faults
 from node.ingest.delivery import Delivery, deliver, pack

@@ -19,11 +19,11 @@ import pytest
 import trio
 import trio.testing
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.signature import s1
-from aggregator.steps import Slowly
 from node import clock
 from node.ingest import batcher, known_errors, messages, receiver, sockets
 from node.ingest.defences.fair_queue import FairQueue

@@ -13,11 +13,11 @@ import pytest
 import trio
 import trio.lowlevel
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import OTHER
 from aggregator.records.record import ErrorRecord, decode
-from aggregator.steps import finish
 from node.api.queries import Queries
 from node.ingest import batcher, known_errors, receiver
 from node.ingest.batcher import SERVICES, Losses

@@ -3,6 +3,7 @@
 import pytest
 from msgspec import msgpack
 
+from aggregator.base.steps import finish
 from aggregator.counts.sums import Sum, WindowSums, as_sum
 from aggregator.counts.tally import Tally
 from aggregator.issues.due.thresholds import threshold_for
@@ -10,7 +11,6 @@ from aggregator.issues.due.verdict import judge
 from aggregator.knowledge.totals import Policy, known_total
 from aggregator.notify.events import Event, describe
 from aggregator.records.sentry import read_event
-from aggregator.steps import finish
 from node.api.queries import Queries
 from node.api.words.markdown import error_markdown
 from node.cli.errors.detail import detail_text

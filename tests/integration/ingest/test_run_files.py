@@ -6,11 +6,11 @@ from contextlib import ExitStack
 
 import pytest
 
+from aggregator.base.times import DAY
 from aggregator.client import spool
 from aggregator.client.deployment import run_file
 from aggregator.client.settings import Settings
 from aggregator.counts.tally import counted_name
-from aggregator.times import DAY
 from node.ingest import run_files
 from node.ingest.run_files import RunFiles
 from tests.integration.kit import FakeClock

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.content import bundle
 from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.records.record import decode
 from aggregator.state import SharedState
-from aggregator.steps import finish
 from node.ingest import receiver
 from node.ingest.sockets import Peer
 from node.store.store import newest_samples

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import trio
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import AdvanceClaim, ReadClaim
 from aggregator.issues.task import Caps
-from aggregator.reason import Reason
 from node.github import claims
 from tests.integration.filing_process import LOGIN, started
 from tests.integration.github_world import SHOP, World, github_world

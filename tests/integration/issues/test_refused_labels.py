@@ -3,8 +3,8 @@
 import pytest
 from github import GithubException
 
+from aggregator.base.reason import Reason
 from aggregator.github.failures import LabelRejected
-from aggregator.reason import Reason
 from node.clock import SystemClock
 from node.github.errors import about_new_issue
 from node.store import open_store

@@ -6,9 +6,9 @@ from typing import Any, cast
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Call, CreateIssue, ListComments, ListIssues, ListNewer
 from aggregator.issues.task import OWN_LABEL
-from aggregator.reason import Reason
 from node.github.access import GitHub
 from tests.integration.filing_process import Process, started
 from tests.integration.github_world import SHOP, World, github_world

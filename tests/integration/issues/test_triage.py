@@ -2,15 +2,15 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.life.changes import ListChangedIssues
 from aggregator.issues.life.filed import is_closed
 from aggregator.issues.text.source import find_path
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import joined
-from aggregator.steps import finish
 from node.api.triage.deeds import deed_text, deeds_of
 from node.clock import SystemClock
 from node.store import open_store

@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.base.steps import finish
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.notify.new_errors import NewErrors
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.state import Decision, canonical, joined, kinds
 from aggregator.state.lookups import find_link, list_names
-from aggregator.steps import finish
 from node.api.queries import Queries
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.releases import ReleaseFilter

@@ -14,6 +14,7 @@ import pytest
 import trio
 from structlog.testing import capture_logs
 
+from aggregator.base.reason import Reason
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
@@ -21,7 +22,6 @@ from aggregator.issues.task import Outcome
 from aggregator.knowledge.totals import Knowledge
 from aggregator.notify import AGREEMENT, Event, notification
 from aggregator.notify.batch import ROOM_OF_USER
-from aggregator.reason import Reason
 from aggregator.state import SharedState
 from node.cli.command import DONE, PROBLEM, USAGE, Cli, execute
 from node.cli.running.operate import notify

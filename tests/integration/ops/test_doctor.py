@@ -16,8 +16,8 @@ from unittest.mock import Mock
 import msgspec
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.failures import NotSent
-from aggregator.reason import Reason
 from node.api.client import Forbidden, Refused, Silent, Unreachable
 from node.api.schemas.status import Finding
 from node.cli.command import Cli

@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.times import DAY
 from aggregator.pulls.causes.report import find_merged
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.times import DAY
 from tests.integration.mender import mending
 from tests.integration.merged_fix import fail, pass_time, said
 from tests.integration.talker import DRAFT, ISSUE, SECRET, Talker

@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
+from aggregator.base.times import DAY
 from aggregator.state.erasures import EVERYTHING, milliseconds, scope_of_error
-from aggregator.times import DAY
 from node.pulls.tasks import stored_changes
 from tests.integration.mender import KEY, mending
 from tests.unit.factories import name

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.times import DAY
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.knowledge.totals import Knowledge
-from aggregator.reason import Reason
-from aggregator.times import DAY
 from tests.integration.mender import mending
 from tests.integration.merged_fix import ISSUE, PULL, fail, merge_fix, pass_time, said
 from tests.unit.pull_desk import FIX

@@ -2,13 +2,13 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
+from aggregator.base.times import DAY
 from aggregator.github.calls import CreateIssue
 from aggregator.github.markers import issue_marker
 from aggregator.issues.task import Outcome
 from aggregator.pulls.causes.report import make_report, proven_causes
-from aggregator.reason import Reason
-from aggregator.steps import finish
-from aggregator.times import DAY
 from node.pulls.classifier import load_model
 from node.pulls.doctor import check_pulls
 from tests.integration.github_world import SHOP

@@ -4,13 +4,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.times import DAY
 from aggregator.ci.runs import Run
 from aggregator.ci.states.flaky import add_failure, end_without_run
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.fix import Change
 from aggregator.state import kinds
 from aggregator.state.ci import CiError
-from aggregator.times import DAY
 from node.pulls.github.pulls import download_archive
 from node.sandbox import read_checkout
 from tests.integration.github_world import SHOP

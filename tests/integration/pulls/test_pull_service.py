@@ -10,6 +10,8 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.github.calls import Call, Head, ReadHead
 from aggregator.github.failures import Unsure
 from aggregator.issues.task import Outcome
@@ -17,10 +19,8 @@ from aggregator.issues.text.content import bundle
 from aggregator.pulls.calls import CreatePull, PushCommit, branch_of
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.proposing.propose import MANUAL
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import PullRecord, issue_subject, merge_subject, read_pull
-from aggregator.steps import finish
 from node.config import load
 from node.context import Context
 from node.pulls.tasks.service import PullService, Workshop

@@ -2,10 +2,10 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import ReadHead
 from aggregator.pulls.calls import ListChecks, ListReviews
 from aggregator.pulls.following.standing import read_standing
-from aggregator.reason import Reason
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending
 from tests.unit.factories import name

@@ -2,10 +2,10 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import ReadHead
 from aggregator.pulls.calls import ListOwnCommits, PushCommit, ReadChecks
 from aggregator.pulls.fix import Change
-from aggregator.reason import Reason
 from node.config import load
 from node.config.live import issue_address
 from node.github.client import get

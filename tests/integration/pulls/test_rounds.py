@@ -4,10 +4,10 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from aggregator.reason import Reason
+from aggregator.base.reason import Reason
+from aggregator.base.times import DAY
 from aggregator.records.record import ExceptionInfo, Frame
 from aggregator.state import merge_subject
-from aggregator.times import DAY
 from node.pulls.tasks import following
 from node.pulls.tasks import service as pulls
 from tests.integration.mender import Mender, mending

@@ -2,9 +2,9 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.pulls.following.statuses import is_for_pulls
 from aggregator.pulls.proposing.restraint import why_off
-from aggregator.reason import Reason
 from tests.integration.mender import mending
 from tests.integration.talker import DRAFT, LOG, Talker
 

@@ -10,9 +10,9 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.counts.page import Origin, Page, PageKey, keep_seconds, window_at, write_body
 from aggregator.counts.tally import Tally
-from aggregator.steps import finish
 from node.config.schema import Retention
 from node.store import Store, StoreError, open_store
 from node.store.count_tables import read_history, read_pages

@@ -1,6 +1,7 @@
 """Machines that count errors and faults, and one filer on a virtual GitHub."""
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.counts.page import Origin
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import PageWriter
@@ -11,7 +12,6 @@ from aggregator.machines.wordings import FaultKind
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
-from aggregator.steps import finish
 from tests.unit.desk import WINDOW, Desk, github
 
 MINUTE, HOUR, DAY = 60, 3_600, 86_400

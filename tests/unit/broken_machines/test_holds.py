@@ -3,15 +3,15 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.issues.text.gap import shorten_body
 from aggregator.machines.wordings import FaultKind
 from aggregator.notify.events import new_error
 from aggregator.notify.held import LOOK, HeldErrors
-from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.state.outages import all_outages
-from aggregator.steps import finish
 from tests.simulation.github import Stored
 from tests.unit.broken_machines.fleet import DAY, HOUR, MINUTE, XID, BrokenFleet
 

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.ci.calls import AnalyzeLog, ListJobs, ReadRun
 from aggregator.ci.issues.text import why_reopened
 from aggregator.ci.logs.analyze import Analyzer
@@ -16,7 +17,6 @@ from aggregator.github.calls import Compute
 from aggregator.github.failures import Failure, NotSent
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.fix import Reported
-from aggregator.reason import Reason
 from aggregator.signature import sign
 from aggregator.state import SharedState, kinds
 from aggregator.state.ci import CiError, SinceGreen

@@ -7,6 +7,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.failures import Attempt, describe_job, find_failures
@@ -19,7 +20,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
 from aggregator.state import Decision
 from aggregator.state.ci import CiError, Cursor
-from aggregator.steps import finish
 from tests.fleet.workflows import failing, job_log
 from tests.unit.ci_logs import step
 

@@ -1,6 +1,6 @@
 """The client reads frames, causes and messages from an exception."""
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.capture import ExceptionSnapshot, follow_chain, hash_places, read_message
 from tests.unit.factories import taken
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client import queue
 from aggregator.client.capture import Answer, Capture
 from aggregator.client.counters import NO_ROOM, Counters

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.client.build import Builder
 from aggregator.client.capture import Capture, LogLine
 from aggregator.client.connection import Codec, JsonLines, MessagePack, encode_record

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.issues.text.render import LOG_BYTES
 from aggregator.output.stream import LogReader
 from aggregator.redact import make_private

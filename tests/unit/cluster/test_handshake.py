@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 import msgspec
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.handshake import Hello, admit
 from aggregator.cluster.membership import Member
 from aggregator.cluster.replica import Refusal, Replica
-from aggregator.reason import Reason
 from node.identity import verify_key
 from tests.unit.people import GUEST, LENGTH, NOW, asking, ban, invitation, key, member, replica
 

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.membership import NEVER, Bans, Member, Roster, check_member
-from aggregator.reason import Reason
 from node.identity import verify, verify_key
 from tests.unit.people import DAY, FLEET, GUEST, NOW, asking, invitation, key, member, roster
 

@@ -5,11 +5,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from aggregator.base.reason import Reason
 from aggregator.cluster.membership import Roster, member_decision
 from aggregator.cluster.replica import Refusal, check_decision, validate_page
 from aggregator.counts.page import FUTURE, Page, write_body
 from aggregator.counts.tally import Tally
-from aggregator.reason import Reason
 from aggregator.state import Decision, SharedState
 from tests.unit.factories import name, tally
 from tests.unit.people import FLEET, LENGTH, NOW, WINDOW, ban, key, member, page, roster, sign

@@ -7,9 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.issues.triage.comments import read_mute
-from aggregator.text import clock_time, rfc3339
-from aggregator.times import (
+from aggregator.base.text import clock_time, rfc3339
+from aggregator.base.times import (
     DAY,
     HOUR,
     LONGEST,
@@ -20,6 +19,7 @@ from aggregator.times import (
     seconds_since,
     seconds_until,
 )
+from aggregator.issues.triage.comments import read_mute
 
 NOW = datetime.fromisoformat("2026-12-27T12:00Z").timestamp()  # a Sunday
 

@@ -5,8 +5,8 @@ from itertools import product
 
 import pytest
 
+from aggregator.base.times import DAY, BadTimeError, seconds_since, seconds_until
 from aggregator.issues.triage.comments import read_mute
-from aggregator.times import DAY, BadTimeError, seconds_since, seconds_until
 from node.cli.fleet.init import parse_window
 from node.config.values import Duration
 

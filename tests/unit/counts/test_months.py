@@ -5,6 +5,7 @@ from functools import reduce
 
 import pytest
 
+from aggregator.base.times import DAY
 from aggregator.counts.day import Day, DayKey
 from aggregator.counts.months import (
     Month,
@@ -15,7 +16,6 @@ from aggregator.counts.months import (
 )
 from aggregator.counts.sightings import Sighting, Sightings
 from aggregator.counts.tally import OTHER, total
-from aggregator.times import DAY
 from tests.unit.factories import name, tally
 
 JANUARY = 1_767_225_600.0  # This is 1 January 2026, 00:00 UTC.

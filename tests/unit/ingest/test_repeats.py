@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
 from node.config.schema import Client
 from node.ingest import known_errors, repeats
 from node.ingest.batcher import Batch, Batcher

@@ -8,6 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly, finish
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.counts.tally import Total, total
 from aggregator.counts.writer import OVERFLOW
@@ -16,9 +18,7 @@ from aggregator.issues.due.thresholds import threshold_for
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.issues.text.content import bundle
 from aggregator.knowledge.totals import Policy
-from aggregator.reason import Reason
 from aggregator.state import IssueState, merge_subject
-from aggregator.steps import Slowly, finish
 from tests.unit.desk import Desk, github
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally
 

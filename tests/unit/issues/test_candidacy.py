@@ -2,9 +2,9 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.issues.creating.election import LONGEST, SHORTEST, Troubles
 from aggregator.issues.task import Outcome
-from aggregator.reason import Reason
 
 PLACE = "Acme/App"
 DAY = 86_400.0  # seconds

@@ -3,6 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.issues.life.closings import stale_labels
 from aggregator.issues.life.filed import is_closed
 from aggregator.issues.life.review import POLLED
@@ -11,9 +13,7 @@ from aggregator.issues.text.issue_status import read_status
 from aggregator.issues.triage.lookups import find_assignees
 from aggregator.issues.triage.orders import FOREVER, mute_until
 from aggregator.notify import new_error
-from aggregator.reason import Reason
 from aggregator.state import issue_subject, merge_subject
-from aggregator.steps import finish
 from tests.unit.desk import WINDOW, Desk, github
 from tests.unit.factories import name
 

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.failures import NotSent
 from aggregator.github.markers import event_marker
 from aggregator.issues.text.issue_status import read_status
 from aggregator.issues.triage.orders import FOREVER
 from aggregator.knowledge.totals import filed_number, find_closing
-from aggregator.reason import Reason
 from aggregator.state import canonical, issue_subject, joined, kinds, merge_subject
 from tests.simulation.checks import KEY
 from tests.simulation.github import BOT

@@ -2,8 +2,8 @@
 
 import pytest
 
-from aggregator.reason import Reason
-from aggregator.steps import finish
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from tests.unit.desk import Desk, github
 from tests.unit.factories import name
 

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.github.calls import CreateIssue
 from aggregator.issues.due.allowance import CRITICAL, Created, name_limit
 from aggregator.issues.due.schedule import Waiting, in_turns
 from aggregator.issues.task import Caps, Outcome
 from aggregator.pulls.proposing.choose import choose
-from aggregator.reason import Reason
-from aggregator.steps import finish
 from node.api.issues.filers import View, _check, _for_older_nodes, _gather
 from node.config.fleet import combine
 from node.config.live import caps_of

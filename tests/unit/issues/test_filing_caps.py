@@ -6,13 +6,13 @@ from typing import Any
 import msgspec
 import pytest
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import Slowly
 from aggregator.github.calls import CreateClaim, CreateIssue
 from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.due.schedule import filing_tasks
 from aggregator.issues.task import Caps, FilingTask
 from aggregator.knowledge.totals import Policy
-from aggregator.reason import Reason
-from aggregator.steps import Slowly
 from tests.simulation import checks
 from tests.unit.desk import LOCAL, Desk, Event, github, is_filed
 from tests.unit.factories import name

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import AdvanceClaim, CreateClaim, CreateIssue, Elapsed
-from aggregator.reason import Reason
 from tests.seeds import seeds
 from tests.simulation import checks
 from tests.simulation.github import VirtualGitHub

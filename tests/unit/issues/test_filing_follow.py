@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Comment, EditIssue, ReadIssue
 from aggregator.github.markers import event_marker, has_event
 from aggregator.issues.text.issue_status import read_status
-from aggregator.reason import Reason
 from tests.unit.desk import LOCAL, Desk, Event, Killed, github, is_filed
 from tests.unit.factories import name
 

@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import CreateIssue
 from aggregator.issues.listing import read_own_issue
-from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, merge_subject
 from tests.unit.desk import Desk, Event, github
 from tests.unit.factories import name

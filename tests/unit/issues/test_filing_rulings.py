@@ -2,10 +2,10 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.github.markers import has_event, issue_marker
 from aggregator.issues.text.issue_status import read_status
 from aggregator.knowledge.totals import Policy
-from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from tests.simulation.checks import KEY
 from tests.unit.desk import Desk, Event, Killed, github, is_filed

@@ -2,13 +2,13 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.github.markers import read_issue_marker
 from aggregator.issues.due.verdict import judge
 from aggregator.knowledge.totals import Policy, find_issue
-from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from aggregator.state.outages import cover_of, members_of, outage_of
-from aggregator.steps import finish
 from tests.simulation.checks import KEY
 from tests.unit.desk import Desk, github
 from tests.unit.factories import name

@@ -2,6 +2,7 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.counts.tally import total
 from aggregator.github.calls import CreateIssue, Issue, ListNewer, ReadIssue, Rights
 from aggregator.github.claims import Claim
@@ -18,7 +19,6 @@ from aggregator.issues.triage.comments import (
     mute,
     obey_comments,
 )
-from aggregator.reason import Reason
 from aggregator.state import SharedState
 from tests.unit.desk import Desk, github, is_filed
 from tests.unit.factories import name, tally

@@ -2,10 +2,10 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
 from aggregator.issues.creating.refusals import Refusal, Refusals
 from aggregator.issues.task import Outcome
 from aggregator.notify.events import OUTAGE, Dedup
-from aggregator.reason import Reason
 
 SHOP = "Acme/Shop"
 DUE = {(SHOP, "cart")}

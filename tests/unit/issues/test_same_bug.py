@@ -5,6 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.counts.tally import total
 from aggregator.github.calls import Compute, CreateClaim
 from aggregator.github.markers import issue_marker
@@ -13,7 +14,6 @@ from aggregator.issues.creating.compose import compose
 from aggregator.issues.same_bug.matching import has_message
 from aggregator.issues.same_bug.open_issues import SECONDS, ListOpenIssues, OpenIssues
 from aggregator.issues.task import OWN_LABEL
-from aggregator.reason import Reason
 from aggregator.records.record import decode
 from aggregator.signature import sign
 from aggregator.state.patterns import Pattern

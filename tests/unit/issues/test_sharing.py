@@ -2,13 +2,13 @@
 
 import pytest
 
+from aggregator.base.reason import Reason
+from aggregator.base.steps import finish
 from aggregator.issues.due.schedule import Tick, filing_tasks, newly_due
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.task import Caps, FilingTask
 from aggregator.knowledge.totals import Policy
-from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState
-from aggregator.steps import finish
 from tests.unit.desk import Desk, expire, github
 from tests.unit.factories import name
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.output.traces import LATER_LINES
 from aggregator.records.record import ErrorRecord, decode, encode, parse_traceback
 from aggregator.signature import sign

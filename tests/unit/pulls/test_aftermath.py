@@ -2,6 +2,7 @@
 
 import pytest
 
+from aggregator.base.times import WEEK
 from aggregator.ci.logs.record import FailedJob, JobFailure
 from aggregator.ci.states.tracker import Examined, Found
 from aggregator.github.calls import Compute
@@ -20,7 +21,6 @@ from aggregator.pulls.reverts.undo import (
     sort_files,
 )
 from aggregator.state.ci import CiError, Occurrence, Position
-from aggregator.times import WEEK
 from node.tasks.perform import drive
 
 OLD, NEW, LATER = (TreeFile(FILE, each) for each in ("old", "new", "later"))

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.reason import Reason
 from aggregator.github.calls import Compute
 from aggregator.github.failures import NotSent
 from aggregator.pulls.agent.history import History, add_history
 from aggregator.pulls.calls import ListPatches, ListPulls, Patch, Pull, Pulls, branch_of
 from aggregator.pulls.fix import Reported
-from aggregator.reason import Reason
 from aggregator.state import SharedState
 from tests.unit.pull_desk import FIX
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 import pytest
 from msgspec.structs import replace
 
-from aggregator.commands import show
+from aggregator.base.commands import show
 from aggregator.github.failures import Failure
 from aggregator.pulls.comments.approval import make_proposal
 from aggregator.pulls.fix import Change, Checkout

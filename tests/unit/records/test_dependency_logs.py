@@ -2,7 +2,8 @@
 
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.client.connection import MessagePack, encode_record
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.public import select_public
@@ -10,7 +11,6 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.signature import sign
-from aggregator.steps import finish
 from node.config.schema import Client
 from node.ingest.sampler import leave_out
 

@@ -4,7 +4,8 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.issues.text.render import describe_sample
 from aggregator.occurrences.terms import TAGS, list_terms, read_tags, read_version_tags, tag_term
 from aggregator.records.facts import describe_shortages
@@ -14,7 +15,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.records.traceback_text import list_context
 from aggregator.search.details import Term
 from aggregator.signature import sign
-from aggregator.steps import finish
 
 HEALTHY = {"disk": "94", "memory": "89", "memory_limit_mib": "2048", "load": "15.9", "cores": "8"}
 JOB = {"gpu_driver": "nvidia 550.54.15", "slurm_job": "81234", "rank": "3"}

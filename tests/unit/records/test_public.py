@@ -4,6 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.records import otlp, sentry
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord, complete
@@ -11,7 +12,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.records.traceback_text import request_and_task
 from aggregator.signature.cause import JOB_FINGERPRINT
 from aggregator.signature.s1 import CI_FINGERPRINT
-from aggregator.steps import finish
 from tests import marked
 
 PORT, SOCKET, SPOOL = {"uid": 7}, {"pid": 1, "uid": 7, "gid": 7}, {"uid": 7, "spooled": True}

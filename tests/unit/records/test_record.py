@@ -9,7 +9,7 @@ from typing import Any, cast
 import msgspec
 import pytest
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.records.record import BadRecord, ErrorRecord, ExceptionInfo, Frame, decode, encode
 from node.ingest import messages
 from node.ingest.known_errors import KnownErrors

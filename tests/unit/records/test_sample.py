@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, decode, encode
 from aggregator.records.sample import SLOTS, next_due, redact_in_steps
-from aggregator.steps import finish
 
 SECRET = "ghp_" + "a1B2" * 9
 

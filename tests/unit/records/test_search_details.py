@@ -3,8 +3,8 @@
 import msgspec
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.search.details import Term
-from aggregator.steps import finish
 
 EVENT, TRACE = "f134cfb1cb704319a1910fa44da8f00a", "90018080b33746ecb8f225b55d71aa3c"
 

@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.records.record import BadRecord, ErrorRecord, encode
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.redact import redact_text
 from aggregator.signature import sign
-from aggregator.steps import finish
 from tests.unit.strategies import hostile
 
 ENVELOPES = Path(__file__).parents[1] / "data" / "sentry"

@@ -6,7 +6,8 @@ import runpy
 import msgspec
 import pytest
 
-from aggregator import limits
+from aggregator.base import limits
+from aggregator.base.steps import finish
 from aggregator.client.build import Builder
 from aggregator.client.capture import Capture
 from aggregator.client.settings import Settings
@@ -16,7 +17,6 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event, shorten
 from aggregator.records.traceback_text import trace
 from aggregator.signature import sign
-from aggregator.steps import finish
 from node.api.words.stack import format_source, source_lines
 from tests.unit.factories import taken
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.issues.text import heading, render
 from aggregator.output.lines import clean
 from aggregator.output.traces import read_text
@@ -19,7 +20,6 @@ from aggregator.redact import hide_quoted_values
 from aggregator.redact.call_log import cut_call_log
 from aggregator.reporters.job import prepare_trace, read_outputs
 from aggregator.signature import sign
-from aggregator.steps import finish
 from tests.unit.issues.text.test_render import BUNDLE, NOW, SETTINGS
 
 MESSAGES = json.loads((Path(__file__).parents[1] / "data/playwright.json").read_text())

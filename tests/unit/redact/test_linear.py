@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.issues.text import render
 from aggregator.pulls.fix import Checkout, find_needed_modules
 from aggregator.pulls.fixers import find_fix
@@ -37,8 +37,8 @@ MODULES = modules_of(
     "aggregator.grouping",
     "aggregator.search",
     "aggregator.issues",
-    "aggregator.shapes",
-    "aggregator.text",
+    "aggregator.base.shapes",
+    "aggregator.base.text",
     "aggregator.records",
     "aggregator.output",
     "aggregator.ci.logs.outside",
@@ -161,7 +161,7 @@ def test_no_expression_has_possessive_groups():
         "aggregator.pulls",
         "aggregator.ci",
         "aggregator.reporters.follow.excerpt",
-        "aggregator.upgrade.formats",
+        "aggregator.base.old_formats",
     )
     for module in MODULES + others:
         for name, pattern in patterns_of(module).items():

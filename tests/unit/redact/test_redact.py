@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator import limits
+from aggregator.base import limits
 from aggregator.redact import (
     CUT,
     REDACTED,

@@ -2,12 +2,12 @@
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact.sql import mask_sql, mask_sql_lines
 from aggregator.signature import sign
-from aggregator.steps import finish
 
 ROWS = (("Ada Quill", "plum-tiger"), ("Ben", "maple (otter), moss"), ("Cy de Marsh", "lantern7"))
 INSERT = 'insert into "members" ("name", "word", "plan") values'

@@ -2,10 +2,10 @@
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
-from aggregator.steps import finish
 
 
 def raised(kind, message, *functions, source="", **changes):

@@ -5,13 +5,13 @@ The frames have the forms that the real libraries and Sentry's SDK gave them.
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.issues.code.files import find_own_frames
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, complete
 from aggregator.records.sentry import read_event
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
 from aggregator.signature.frames import APP, FRAMEWORK, place_of
-from aggregator.steps import finish
 from node.api.words.stack import fold_library_frames
 from node.web.stack import stack_of
 

@@ -4,6 +4,7 @@ from http import HTTPStatus
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.grouping.patterns.book import PatternBook
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord
@@ -11,7 +12,6 @@ from aggregator.records.sentry import read_event
 from aggregator.signature import sign
 from aggregator.signature.s1 import describe_status
 from aggregator.state.patterns import Pattern
-from aggregator.steps import finish
 
 STATUSES = (401, 404, 503)
 

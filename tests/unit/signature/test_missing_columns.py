@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import s1, sign
 from aggregator.signature.cause import find_cause
 from aggregator.signature.missing import Missing
-from aggregator.steps import finish
 
 RECORDED = Path(__file__).parents[1] / "data/missing-columns.jsonl"
 COUPON = Missing("column", "coupon").group

@@ -4,12 +4,12 @@ import itertools
 import json
 from pathlib import Path
 
+from aggregator.base.steps import finish
 from aggregator.counts.tally import add, total
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.title import BYTES
-from aggregator.steps import finish
 from tests.unit.desk import Desk, github
 from tests.unit.factories import seen
 

@@ -5,15 +5,15 @@ A record can only select one of them. None of its text becomes part of a command
 
 from collections.abc import Sequence
 
+from aggregator.base.commands import show
+from aggregator.base.text import brief
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.own_commands import OWN, choose_fixer, name_fixer
 from aggregator.ci.logs.patterns import Matcher
-from aggregator.commands import show
 from aggregator.pulls.fix import Fix
 from aggregator.pulls.proposing.restraint import records
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState
-from aggregator.text import brief
 
 
 def find_own_fixer(shared: SharedState, name: str) -> str:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
+from aggregator.base.text import brief, plural
 from aggregator.ci.logs.facts import JobFacts
 from aggregator.ci.workflows import Unsuitable, as_map, is_workflow
 from aggregator.pulls.files.workflow_file import WorkflowFile
@@ -20,7 +21,6 @@ from aggregator.pulls.fixers.ci.install_steps import (
     list_words,
 )
 from aggregator.pulls.fixers.ci.runner_needs import find_missing, list_foreign_managers, list_providers
-from aggregator.text import brief, plural
 
 _REFERENCE = re.compile(r"(?<![\w./-])(steps|matrix|needs)\.([\w-]+)")
 _REQUIREMENTS = re.compile(r" -r ([\w./-]{1,200}\.txt)")

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from itertools import pairwise
 from typing import NamedTuple
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 from aggregator.pulls.fix import NoFix, folders_above, join_path, script, use_environment
 from aggregator.pulls.fixers.python.project import find_included
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from shlex import quote
 from typing import NamedTuple
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 from aggregator.pulls.fix import NoFix, folders_above, script, use_environment
 from aggregator.pulls.fixers.python.generated import Generated, find_generated, renew
 from aggregator.pulls.fixers.python.project import (

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.base.text import join_with_and
 from aggregator.pulls.checks.loading import load_python
 from aggregator.pulls.files.sources import Import, find_imports, find_running_file, is_own_module
 from aggregator.pulls.fix import (
@@ -43,7 +44,6 @@ from aggregator.pulls.fixers.python.poetry_optional import find_optional, make_r
 from aggregator.pulls.fixers.python.project import Manifest, Project, find_project, list_names
 from aggregator.pulls.fixers.python.versions import ask_for_versions
 from aggregator.records.record import ErrorRecord
-from aggregator.text import join_with_and
 
 _MESSAGE = re.compile(r"No module named '?([A-Za-z_][\w.]{0,200})'?")
 GUESS = "The version is a guess, because the repository names none"

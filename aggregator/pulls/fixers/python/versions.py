@@ -3,13 +3,13 @@
 from collections.abc import Mapping
 from shlex import join
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
+from aggregator.base.text import rfc3339
 from aggregator.pulls.fix import script, use_environment
 from aggregator.pulls.fixers.guesses import THEN
 from aggregator.pulls.fixers.python.lock import python_of
 from aggregator.pulls.fixers.python.manifest import read_dependencies
 from aggregator.pulls.fixers.python.project import Project
-from aggregator.text import rfc3339
 
 # Both programs begin with this. `releases` are those that the project's oldest Python can install, the newest first.
 _RELEASES = """\

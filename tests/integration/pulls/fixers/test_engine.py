@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from msgspec.structs import replace
 
-from aggregator.commands import Command
+from aggregator.base.commands import Command
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.proposing.propose import Proposal, body, why_wrong
 from tests.docs.commands import ROOT, blocks

@@ -2,11 +2,11 @@
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
-from aggregator.steps import finish
 from tests.unit.desk import Desk, github
 
 TITLE = "PoolError: pool is closed in shop.query"

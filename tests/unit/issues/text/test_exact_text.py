@@ -4,7 +4,16 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from aggregator.text import exact_block, exact_span, one_line, own_block, own_span, plain, prose, restore
+from aggregator.base.text import (
+    exact_block,
+    exact_span,
+    one_line,
+    own_block,
+    own_span,
+    plain,
+    prose,
+    restore,
+)
 from node.sandbox.runner import UNIT_HAS_NETWORK
 
 PIECES = [*"@#&:.->]<`$/([a1!", "www", "gh", "--", "//", "<n>", "a b"]

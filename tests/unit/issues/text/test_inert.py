@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.text import BREAK, CUT, fenced, inline, one_line, plain, truncate
+from aggregator.base.text import BREAK, CUT, fenced, inline, one_line, plain, truncate
 from tests.unit.strategies import hostile
 
 WORDS = """

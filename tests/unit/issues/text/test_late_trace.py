@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.old_formats import FORMER_NO_TRACE
 from aggregator.github.calls import EditIssue, ListIssues, ReadIssue, ReadSample
 from aggregator.issues.text.gap import NO_TRACE, shorten_body
 from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.upgrade.formats import FORMER_NO_TRACE
 from tests.simulation.github import Stored
 from tests.unit.desk import LOCAL, Desk, github
 from tests.unit.factories import name

@@ -5,6 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from aggregator.base.text import clock_time
 from aggregator.counts.affected import pack
 from aggregator.issues.text.content import Bundle
 from aggregator.issues.text.issue_status import (
@@ -15,7 +16,6 @@ from aggregator.issues.text.issue_status import (
     replace_status,
 )
 from aggregator.issues.text.status_text import enumerated, status_line
-from aggregator.text import clock_time
 from tests.unit.issues.text.test_render import BUNDLE, NOW, TOTAL
 from tests.unit.strategies import hostile
 

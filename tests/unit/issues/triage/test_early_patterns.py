@@ -6,12 +6,12 @@ from concurrent.futures import Future
 
 import pytest
 
+from aggregator.base.steps import finish
 from aggregator.grouping.patterns.book import find_value
 from aggregator.grouping.patterns.index import StatementIndex
 from aggregator.grouping.patterns.learning import learn
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.steps import finish
 from tests.dependency_errors import DAYS, parse_day, record_error
 
 FIELDS = ["name", "email", "street", "city", "country", "phone"]

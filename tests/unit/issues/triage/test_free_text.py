@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.steps import finish
 from aggregator.grouping.patterns.book import find_value
 from aggregator.grouping.patterns.index import StatementIndex
 from aggregator.grouping.patterns.learning import learn
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state.patterns import Pattern
-from aggregator.steps import finish
 from tests.free_text import make_phrases
 
 PHRASES = make_phrases(60)

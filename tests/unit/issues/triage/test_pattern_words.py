@@ -3,6 +3,7 @@
 import pytest
 from msgspec.msgpack import encode
 
+from aggregator.base.steps import finish
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.grouping.patterns.book import find_value
 from aggregator.grouping.patterns.index import StatementIndex
@@ -12,7 +13,6 @@ from aggregator.grouping.patterns.statement import read_statement
 from aggregator.grouping.patterns.words import BadPattern, generalise, match_whole, read_text
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state.patterns import Pattern
-from aggregator.steps import finish
 
 RIVERS = "amur congo danube ebro ganges indus jordan lena mekong nile oder po".split()  # noqa: SIM905
 

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from aggregator.base.commands import show
 from aggregator.ci.logs.facts import read_facts
-from aggregator.commands import show
 from aggregator.pulls.failed_job import why_no_agent
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Change, Checkout

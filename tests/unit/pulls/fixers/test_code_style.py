@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from aggregator.commands import show
+from aggregator.base.commands import show
 from aggregator.pulls.fix import Checkout
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord

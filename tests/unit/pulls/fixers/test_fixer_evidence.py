@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from aggregator.commands import show
+from aggregator.base.commands import show
 from aggregator.github.calls import OldFile
 from aggregator.pulls.fix import Checkout, NoFix
 from aggregator.pulls.fixers import search_fix

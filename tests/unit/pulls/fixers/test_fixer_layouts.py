@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.commands import show
+from aggregator.base.commands import show
 from aggregator.github.calls import OldFile
 from aggregator.pulls.checks.loading import Fit, judge_fit
 from aggregator.pulls.files.locks import clean_lock

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from aggregator.commands import show
+from aggregator.base.commands import show
 from aggregator.pulls.fix import Checkout
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord

@@ -6,7 +6,7 @@ import sys
 import msgspec
 import pytest
 
-from aggregator.commands import show
+from aggregator.base.commands import show
 from aggregator.pulls.fix import Checkout, Fix
 from aggregator.pulls.fixers import find_fix
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS

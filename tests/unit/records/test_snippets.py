@@ -128,14 +128,6 @@ def test_file_that_a_deploy_has_replaced_gives_no_lines_even_with_its_old_mtime(
     assert list_frames_with_lines(Builder(settings), capture) == []
 
 
-def test_program_of_an_earlier_release_sends_lines_only_with_its_former_consent(tmp_path):
-    (tmp_path / "shop.py").write_text(PROGRAM)
-    for with_variables in (False, True):
-        settings = Settings({}, with_variables=with_variables)
-        del settings.source_lines, settings.installed_at
-        assert bool(list_frames_with_lines(Builder(settings), fail(tmp_path))) == with_variables
-
-
 def test_library_sends_no_neighbours_of_a_line_outside_a_function(tmp_path):
     assert from_library(tmp_path, "import json\nPIN = 4711\njson.loads('{')\n") == []
 

@@ -15,9 +15,9 @@ from aggregator.client.private_node.directory import has_private_node
 from aggregator.client.settings import read_variable
 from aggregator.redact import redact_text
 from node.api.client import Unreachable
+from node.api.words.answers import safe
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.cli.fleet.role import why_file_is_not_full
-from node.cli.tables import safe
 
 SECONDS = 5.0  # for an answer
 ANSWER_BYTES = 64 * 1024

@@ -10,23 +10,7 @@ from collections.abc import Iterable, Sequence
 from itertools import zip_longest
 
 from aggregator.base.width import cut, display_width, pad, wrap_lines
-from node.api.words.answers import NAME, ago, literal, printable, safe, why
-
-__all__ = [
-    "BOLD",
-    "GAP",
-    "NAME",
-    "NARROW",
-    "ago",
-    "display_width",
-    "fields",
-    "literal",
-    "paint",
-    "printable",
-    "safe",
-    "table",
-    "why",
-]
+from node.api.words.answers import safe
 
 BOLD = "1"
 SEVERITIES = {"critical": "1;31", "high": "31"}  # ANSI styles

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Generator
 from contextlib import contextmanager, suppress
 
-from node.cli.tables import safe
+from node.api.words.answers import safe
 from tests.demo.process import Broken
 from tests.demo.stage import Stage
 

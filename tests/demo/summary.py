@@ -4,7 +4,8 @@ import re
 import textwrap
 
 from aggregator.base.text import plural
-from node.cli.tables import safe, table
+from node.api.words.answers import safe
+from node.cli.tables import table
 from tests.demo.cast import NODES
 from tests.demo.hub import Issue
 from tests.demo.play import Result

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable
 from functools import lru_cache
 
+from aggregator.base.width import display_width
 from aggregator.client.build import Builder
 from aggregator.client.settings import Settings
 from aggregator.output.finding import Finding
@@ -111,8 +112,6 @@ def _name_roughly(_service: str, type: str, message: str, stack: str) -> Named:
 def _measure(text: str) -> int:
     """The terminal columns of `text`. Without an extra such as [light], each character counts as one column."""
     try:
-        from node.cli.tables import display_width
-
         return display_width(text)
     except ImportError:
         return len(text)

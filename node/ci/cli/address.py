@@ -3,8 +3,8 @@
 import re
 from typing import NamedTuple
 
+from node.api.words.answers import safe
 from node.cli.command import Usage
-from node.cli.tables import safe
 from node.config.typed import clean_repository
 
 _NAME = r"[\w.-]+/[\w.-]+"

@@ -1,9 +1,9 @@
 """`aggregator ci` shows the health of the workflows."""
 
-from node.api.words.answers import duration, workflow_state
+from node.api.words.answers import NAME, duration, safe, workflow_state
 from node.ci.schemas import CiHealth, WorkflowRow
 from node.cli.command import Answer, Cli
-from node.cli.tables import NAME, safe, table
+from node.cli.tables import table
 
 OFF = "CI is not watched. To turn it on: aggregator enable --ci"
 NO_RUNS = "No finished run on a default branch is known yet."

@@ -16,11 +16,11 @@ from aggregator.ci.runs import Job, Run
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import redact_text
+from node.api.words.answers import safe
 from node.ci.cli.analyze import read_log
 from node.ci.cli.run import perform, with_run
 from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled
 from node.cli.command import Cli, Problem
-from node.cli.tables import safe
 from node.github.access import GitHub
 from node.tasks.perform import drive
 

@@ -17,10 +17,10 @@ from aggregator.ci.template import (
     quote,
 )
 from aggregator.ci.workflows import EmptyWorkflow, ParsedWorkflow, Unsuitable
+from node.api.words.answers import safe
 from node.ci.settings import scope_of
 from node.cli.command import PROBLEM, Answer, Cli, Problem
 from node.cli.settings.fleet_settings import in_force, read_fleet
-from node.cli.tables import safe
 from node.config.typed import BadFileError, read_saved_text
 
 FOLDER = ".github/workflows"

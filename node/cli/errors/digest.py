@@ -6,9 +6,10 @@ import sys
 from aggregator.base.text import restore
 from aggregator.base.width import cut, display_width
 from node.api.schemas.digest import Digest
+from node.api.words.answers import safe
 from node.api.words.digest import Line, write_digest
 from node.cli.command import Answer, Cli
-from node.cli.tables import BOLD, NARROW, paint, safe, wrap
+from node.cli.tables import BOLD, NARROW, paint, wrap
 
 _LONG_ENDING = 44  # columns
 

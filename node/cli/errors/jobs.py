@@ -1,9 +1,9 @@
 """`aggregator jobs` lists the scheduled jobs, and `jobs remove` ends the watch of one."""
 
 from node.api.schemas.jobs import JobList, JobRemoval, JobRow
-from node.api.words.answers import job_label, job_problem, next_text
+from node.api.words.answers import NAME, ago, job_label, job_problem, next_text, safe
 from node.cli.command import Answer, Cli
-from node.cli.tables import NAME, ago, safe, table, wrap
+from node.cli.tables import table, wrap
 
 NO_JOBS = "No job is watched. To watch one: aggregator exec --every 1d -- ./backup.sh"
 COLUMNS = ("STATE", "LAST RUN", "RESULT", "NEXT RUN", "JOB")

@@ -22,10 +22,11 @@ from node.api.schemas.releases import (
     ServiceRelease,
 )
 from node.api.words import releases as words
+from node.api.words.answers import NAME, ago, safe
 from node.api.words.callers import MUTED_BEFORE, describe_judged_caller
 from node.api.words.links import describe_link, explain_links, write_split_command
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, Usage, complain
-from node.cli.tables import BOLD, GAP, NAME, ago, paint, safe, table
+from node.cli.tables import BOLD, GAP, paint, table
 from node.config import SetupError
 
 NO_VERDICT = UNREACHABLE  # the exit code

@@ -1,9 +1,8 @@
 """The verbs that lock machines out: ban and rotate-key."""
 
 from node.api.schemas.fleet import Ban, Banned, Rotate, Rotated
-from node.api.words.answers import name_machines
+from node.api.words.answers import name_machines, safe
 from node.cli.command import Answer, Cli
-from node.cli.tables import safe
 
 
 def ban(cli: Cli, name: str, lift: bool = False) -> Answer:

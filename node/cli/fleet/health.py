@@ -8,8 +8,9 @@ from aggregator.client.disks import is_out_of_space, measure_fullest_disk
 from aggregator.machines.wordings import FULL_PERCENT, NODE_HAS_NO_SPACE, FaultKind
 from node.api.client import Refused, Unreachable
 from node.api.schemas.faults import MachineHealth, OwnFault
+from node.api.words.answers import ago, safe
 from node.cli.command import DONE, PROBLEM, UNREACHABLE, Answer, Cli, complain
-from node.cli.tables import ago, safe, wrap
+from node.cli.tables import wrap
 from node.config import SetupError
 
 _HARDWARE = "The check passes again after a reboot, or after: aggregator machines clear"

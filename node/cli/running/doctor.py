@@ -10,9 +10,10 @@ import trio
 from aggregator.base.text import plural
 from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, Unreachable
 from node.api.schemas.status import Finding
+from node.api.words.answers import safe
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
 from node.cli.fleet.role import why_file_is_not_full
-from node.cli.tables import paint, safe, wrap
+from node.cli.tables import paint, wrap
 from node.clock import SystemClock
 from node.cluster import fleet_file
 from node.config import ConfigError

@@ -12,9 +12,10 @@ import msgspec
 import trio
 
 from aggregator import __version__
+from node.api.words.answers import safe
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.github_access import find_access
-from node.cli.tables import paint, safe
+from node.cli.tables import paint
 from node.config.typed import clean_repository
 from node.github.access import GitHub
 from node.github.repository import NAME

@@ -9,10 +9,10 @@ from aggregator.base.text import plural
 from node.api.schemas.errors import Listed
 from node.api.schemas.issues import Panic, Planned, Summary
 from node.api.schemas.status import Notified, Reloaded
-from node.api.words.answers import count_text, muted_text
+from node.api.words.answers import NAME, count_text, muted_text, safe, why
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.status import SEE_DOCTOR, problem_text
-from node.cli.tables import NAME, fields, safe, table, why, wrap
+from node.cli.tables import fields, table, wrap
 from node.config import ConfigError
 
 HIDDEN = re.compile(r" ?<!--.*?-->")

@@ -12,13 +12,14 @@ from typing import IO, Any
 import msgspec
 
 from aggregator.base.text import join_with_and
+from node.api.words.answers import safe
 from node.backup import swap
 from node.backup.file import BadBackup, Manifest, unpack_backup
 from node.backup.settings import adopt_settings, find_differences
 from node.cli.command import Answer, Cli, Problem, Usage, acting_as_owner, format_json
 from node.cli.running.backup import PIPE
 from node.cli.settings.config import target
-from node.cli.tables import fields, safe
+from node.cli.tables import fields
 from node.cli.triage.erase import fill
 from node.config import ConfigError
 from node.config.load import SYSTEM_FILE

@@ -18,6 +18,7 @@ import msgspec
 from node.api.client import Refused, Silent, Unreachable
 from node.api.schemas.fleet import FleetSetting
 from node.api.schemas.status import RepositoryCheck
+from node.api.words.answers import literal, safe
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, acting_as_owner
 from node.cli.fleet.role import require_full_node, why_file_is_not_full, why_no_effect
 from node.cli.settings.fleet_settings import (
@@ -28,7 +29,7 @@ from node.cli.settings.fleet_settings import (
     read_fleet,
 )
 from node.cli.settings.repository_check import warn_of_obstacles
-from node.cli.tables import literal, safe, table, wrap
+from node.cli.tables import table, wrap
 from node.config import SETTINGS, ConfigError, Loaded, Setting, SetupError, value_of
 from node.config.edit import check, find_place, set_values
 from node.config.extras import require_node_extra

@@ -9,11 +9,11 @@ import msgspec
 import tomlkit
 
 from aggregator.base.text import escape_controls
+from node.api.words.answers import literal
 from node.ci.patterns import find_patterns_file, load_patterns
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
 from node.cli.settings.config import NO_REPOSITORY, Changed, change, changed_text, target
 from node.cli.settings.other_tools import Translation, read_file, read_variables
-from node.cli.tables import literal
 from node.config import Config, value_of
 from node.config.edit import replace
 from node.config.small_file import read_small_file

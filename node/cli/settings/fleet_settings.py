@@ -5,8 +5,8 @@ from contextlib import suppress
 
 from node.api.client import Refused, Unreachable
 from node.api.schemas.fleet import FleetSetting, SettingChange
+from node.api.words.answers import literal, safe
 from node.cli.command import Answer, Cli, Usage, become_owner
-from node.cli.tables import literal, safe
 from node.config import SETTINGS, ConfigError, Loaded
 from node.config.edit import check, find_place
 from node.config.fleet import OFFER_FILE, REPOSITORY, SHARED, combine, require_shared, without_file_value

@@ -6,8 +6,8 @@ token, or without an answer within ten seconds, it warns that nothing was checke
 
 from node.api.client import SECONDS, Refused, Silent, Unreachable
 from node.api.schemas.status import Finding, RepositoryCheck
+from node.api.words.answers import safe
 from node.cli.command import Cli
-from node.cli.tables import safe
 from node.config.extras import has_node_extra
 
 _NO_ANSWER = f"GitHub did not answer within {SECONDS:.0f} seconds"

@@ -5,9 +5,8 @@ from collections.abc import Sequence
 
 from aggregator.base.times import BadTimeError, seconds_until
 from node.api.schemas.decisions import DecisionRequest
-from node.api.words.answers import mute_text
+from node.api.words.answers import NAME, mute_text
 from node.cli.command import Answer, Cli, Usage
-from node.cli.tables import NAME
 
 EFFECTS = {
     "mute": "{0} is muted{until} and gets no issue. To undo this: aggregator unmute {0}",

@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from aggregator.base.text import join_with_and, plural
 from node.api.schemas.erase import Erased, EraseRequest
+from node.api.words.answers import NAME, safe
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
-from node.cli.tables import NAME, safe, table
+from node.cli.tables import table
 
 NAMED = 20  # machines in one sentence
 

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from aggregator.base.text import plural
 from node.api.schemas.decisions import Ruled
 from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
-from node.api.words.answers import count_text
+from node.api.words.answers import NAME, count_text, safe
 from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.cli.command import Answer, Cli, Usage
-from node.cli.tables import NAME, safe, table, wrap
+from node.cli.tables import table, wrap
 from node.cli.triage.decisions import EFFECTS, decide
 
 LIKE = f"aggregator merge --like '{EXAMPLE}'"

@@ -5,8 +5,9 @@ from collections.abc import Sequence
 from aggregator.base.text import plural
 from aggregator.state.outages import is_outage
 from node.api.schemas.decisions import DecisionRequest, Ruled
+from node.api.words.answers import NAME, safe
 from node.cli.command import Answer, Cli
-from node.cli.tables import NAME, safe, wrap
+from node.cli.tables import wrap
 
 ISSUES = 5  # that the answer names
 

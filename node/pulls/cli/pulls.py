@@ -20,9 +20,10 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_text
+from node.api.words.answers import NAME, ago
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.errors.preview import read_lines
-from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
+from node.cli.tables import GAP, NARROW, fields, table
 from node.config import ConfigError
 from node.pulls.schemas import PullRow
 

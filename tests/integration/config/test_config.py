@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from node.cli.tables import literal
+from node.api.words.answers import literal
 from node.config import SETTINGS, Config, ConfigError, edit, load, places, value_of
 from node.config.edit import sample, set_values
 from node.config.values import Duration, Size, to_toml

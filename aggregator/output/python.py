@@ -11,15 +11,7 @@ import re
 from aggregator.base import limits
 from aggregator.output import cpp, faulthandler, ray
 from aggregator.output.noise import is_closing, is_other
-from aggregator.output.raised import (
-    AT,
-    CAUSE,
-    CONTEXT,
-    Frame,
-    Link,
-    Raised,
-    split_type,
-)
+from aggregator.output.raised import AT, CAUSE, CONTEXT, Frame, Link, Raised, split_type
 
 HEADERS = ("Traceback (most recent call last):", "Exception Group Traceback (most recent call last):")
 _QUOTES = '"""'

@@ -26,11 +26,7 @@ from aggregator.grouping.patterns.statement import read_statement
 from aggregator.grouping.probes import find_freedom
 from aggregator.machines.faults import may_be_evidence
 from aggregator.machines.wordings import FaultKind, match_wording
-from aggregator.records.record import (
-    BadRecord,
-    complete,
-    decode_as_sent,
-)
+from aggregator.records.record import BadRecord, complete, decode_as_sent
 from aggregator.records.severity import severity_of
 from aggregator.signature.cause import find_cause
 from node.clock import Slice

@@ -33,14 +33,7 @@ from node.ingest.defences.fair_queue import FairQueue
 from node.ingest.known_errors import KnownError
 from node.ingest.messages import JSON_STARTS, LENGTH, Answer, decode, decode_json, encode, service_in
 from node.ingest.record_stream import RecordStream
-from node.ingest.sockets import (
-    ANCILLARY_BYTES,
-    Bound,
-    Peer,
-    peer_in,
-    peer_of,
-    refuse_descriptors,
-)
+from node.ingest.sockets import ANCILLARY_BYTES, Bound, Peer, peer_in, peer_of, refuse_descriptors
 from node.store import StoreError
 
 log = structlog.get_logger("ingest")

@@ -35,14 +35,7 @@ from aggregator.issues.run import FilingRun, run
 from aggregator.issues.task import FilingSettings, Outcome, RetryState
 from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.records.record import ErrorRecord
-from aggregator.state import (
-    Fact,
-    FactKey,
-    IssueState,
-    SharedState,
-    canonical,
-    issue_subject,
-)
+from aggregator.state import Fact, FactKey, IssueState, SharedState, canonical, issue_subject
 from tests.simulation import checks
 from tests.simulation.github import WRITES, Faults, VirtualGitHub
 from tests.simulation.world import World

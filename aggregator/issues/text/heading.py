@@ -21,9 +21,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from aggregator.base import limits
-from aggregator.base.text import (
-    one_line,
-)
+from aggregator.base.text import one_line
 from aggregator.counts.tally import OTHER
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.consent import is_fix_label, may_assign

@@ -4,23 +4,12 @@ import heapq
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 
-from aggregator.base.text import (
-    count_machines,
-    dated_time,
-    how_often,
-    join_with_and,
-    plural,
-    word,
-)
+from aggregator.base.text import count_machines, dated_time, how_often, join_with_and, plural, word
 from aggregator.base.times import DAY
 from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import Total
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.text.issue_status import (
-    NAMES,
-    IssueStatus,
-    hide_status,
-)
+from aggregator.issues.text.issue_status import NAMES, IssueStatus, hide_status
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release
 from aggregator.knowledge.deploys.releases import UNNAMED, Recurrence
 from aggregator.redact import redact_public

@@ -8,13 +8,7 @@ from functools import partial
 from aggregator.base.text import plural
 from aggregator.counts.affected import users
 from aggregator.counts.release_names import shorten_release
-from node.api.schemas.errors import (
-    CallerRow,
-    Detail,
-    ErrorRow,
-    Lifetime,
-    Series,
-)
+from node.api.schemas.errors import CallerRow, Detail, ErrorRow, Lifetime, Series
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import PatternRow
 from node.api.words import callers as caller_words

@@ -7,13 +7,7 @@ import pytest
 
 from aggregator.base.times import DAY
 from aggregator.counts.day import Day, DayKey
-from aggregator.counts.months import (
-    Month,
-    count_by_month,
-    join_months,
-    list_kept_months,
-    sum_days,
-)
+from aggregator.counts.months import Month, count_by_month, join_months, list_kept_months, sum_days
 from aggregator.counts.sightings import Sighting, Sightings
 from aggregator.counts.tally import OTHER, total
 from tests.unit.factories import name, tally

@@ -32,7 +32,9 @@ def find_matches(rule: Rule, known: Knowledge) -> Slowly[Matches]:
         if found is None and (reads := reads + 1) <= READS:
             sums = ledger.sums(signature, ledger.windows_of(signature, False))
             found = [
-                each.title for each in sums if any(map(rule.matches, count_facets(each, each.service)))
+                each.title
+                for each in sums
+                if any(rule_matches(rule, facet) for facet in count_facets(each, each.service))
             ]
         if found:
             titles[group] = found[0]

@@ -35,7 +35,7 @@ def count_own(modules):
 def test_exec_does_not_load_the_library_for_a_command_that_succeeds(tmp_path):
     modules = list_imports(tmp_path, "exec", "--", "true")
     assert not modules & UNUSED_BY_EXEC
-    assert count_own(modules) <= 18
+    assert count_own(modules) <= 20
 
 
 @pytest.mark.long

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable
 from functools import lru_cache
 
-from aggregator.base.width import display_width
+from aggregator.base.width import display_width, wrap_lines
 from aggregator.client.build import Builder
 from aggregator.client.settings import Settings
 from aggregator.output.finding import Finding
@@ -123,5 +123,10 @@ def _format_row(start: str, title: str) -> str:
     row = row.encode(encoding, "replace").decode(encoding)
     if not sys.stdout.isatty():
         return row
-    width = max(shutil.get_terminal_size().columns, _measure(start) + 20)
-    return textwrap.fill(row, width, subsequent_indent=" " * _measure(start))
+    start, title, indent = row[: len(start)], row[len(start) :], _measure(start)
+    room = max(shutil.get_terminal_size().columns - indent, 20)
+    try:
+        lines = wrap_lines(title, room)
+    except ImportError:
+        lines = textwrap.wrap(title, room)
+    return start + f"\n{' ' * indent}".join(lines)

@@ -11,6 +11,7 @@ import pytest
 
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.records.record import ErrorRecord
+from aggregator.reporters.follow.dry_run import _format_row
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.queries import Queries
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
@@ -109,6 +110,12 @@ def test_a_long_name_is_cut_by_its_width() -> None:
 @pytest.mark.usefixtures("terminal")
 def test_wide_words_are_wrapped_by_their_width() -> None:
     assert tables.wrap("決済サービス 決済サービス shop", 60) == ["決済サービス 決済", "サービス shop"]
+
+
+def test_dry_run_wraps_a_title_by_its_width(monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert _format_row("1  決済  ", "満" * 40) == f"1  決済  {'満' * 35}\n{' ' * 9}{'満' * 5}"
 
 
 @pytest.mark.long

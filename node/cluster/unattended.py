@@ -22,7 +22,7 @@ from aggregator.cluster.invitation import BadToken, Token
 from aggregator.cluster.light.trouble import add_other_addresses
 from node.clock import Clock, wait_beat
 from node.cluster import NetworkError, fleet_file
-from node.cluster.admission import INPUT_BYTES, ask_fleet, read_invitation
+from node.cluster.admission import INPUT_BYTES, ask_fleet, find_invitations, read_invitation
 from node.cluster.join import check_joinable, membership_for, save_fleet, write_fleet
 from node.cluster.role import changes_role, name_role
 from node.config import Loaded
@@ -282,6 +282,8 @@ def read_token_file(path: Path) -> Token:
     if len(data) > INPUT_BYTES:
         raise BadToken(f"it has more than {INPUT_BYTES:,} bytes")
     text = decode_text(data, "replace")
+    if "\0" in text and not find_invitations(text):
+        raise BadToken("it has another encoding; save this file as UTF-8")
     if not text.strip():
         raise EmptyInvitation("the invitation is empty, so errors stay on this machine")
     return read_invitation(text)

@@ -50,6 +50,8 @@ def read_saved_text(path: Path, limit: int = FILE_BYTES) -> str:
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
         raise BadFileError(path, f"line {line} has another encoding; save this file as UTF-8") from None
+    if "\0" in text:
+        raise BadFileError(path, "it has another encoding; save this file as UTF-8")
     return re.sub(r"\r{1,2}\n|\r", "\n", text.rstrip("\x1a"))
 
 
@@ -103,7 +105,6 @@ def explain_line(line: str) -> str:
     for pattern, advice in (
         ("[\u201c\u201d\u201e\u2018\u2019]", 'Use straight quotes (")'),
         ("[\u00a0\u202f\u200b\ufeff]", "The line has an invisible character: type it again"),
-        ("\0", "Save this file as UTF-8"),
         ("^```", "Remove the lines with ```"),
         (r"^\s*(;|//)", "A comment begins with #"),
         (r"^\s*[\w.]+\s*:", "Write key = value"),

@@ -63,6 +63,8 @@ class Joined(msgspec.Struct, frozen=True):
 def join(
     cli: Cli, arguments: list[str] | None = None, untested: bool = False, new_identity: bool = False
 ) -> Answer:
+    if arguments == ["-"]:
+        raise Usage("leave out the `-`: `aggregator join` reads the invitation from standard input")
     if arguments:
         raise Usage(EXPOSED)
     cli = cli.for_writing()

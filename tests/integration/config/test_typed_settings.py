@@ -8,10 +8,12 @@ import pytest
 
 from aggregator.client.api import disabled
 from aggregator.client.settings import Settings
+from aggregator.cluster.invitation import BadToken
 from node.ci.cli.template import read_workflow
 from node.ci.patterns import load_patterns
 from node.cli.command import Problem, Usage
 from node.cli.fleet import join
+from node.cluster.unattended import read_token_file
 from node.config import SETTINGS, ConfigError, load, places, value_of
 from node.config.chats import find_named_chats
 from node.config.edit import set_values
@@ -144,6 +146,21 @@ def test_invitation_is_found_in_a_message(monkeypatch):
             assert join.parse_invitation(join.read_input()) == token()
     with pytest.raises(Problem, match="cut off"):
         join.parse_invitation(quoted[:-70])
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32"])
+async def test_wide_encodings_that_are_not_read_get_the_remedy(tmp_path, encoding):
+    file, remedy = tmp_path / "github-token", "another encoding; save this file as UTF-8"
+    file.write_text(line(), encoding)
+    with pytest.raises(BadToken, match=remedy):
+        read_token_file(file)
+    with pytest.raises(TokenError, match=f"github-token: .*{remedy}"):
+        await find_token({"CREDENTIALS_DIRECTORY": str(tmp_path), "PATH": str(tmp_path)})
+
+
+def test_dash_is_not_taken_for_an_exposed_invitation():
+    with pytest.raises(Usage, match="leave out the `-`"):
+        join.join(None, ["-"])
 
 
 async def test_files_in_another_encoding_are_refused_with_their_name_and_the_remedy(tmp_path, path):

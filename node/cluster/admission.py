@@ -63,11 +63,14 @@ def find_invitations(text: str) -> list[str]:
 
 
 async def ask_fleet(
-    token: Token, node: Identity, before: FleetFile | None
+    token: Token, node: Identity, before: FleetFile | None, *, needs_sync: bool = False
 ) -> tuple[FleetFile, list[Tested]]:
     """The new fleet file, whose membership has no sig if nobody admits the node now, and the tested addresses.
 
     Raises `IdentityError` if the fleet refuses the node, and `SetupError` if a full node lacks libp2p.
+
+    With `needs_sync`, a full node does not join through nodes that are too old. A node that joins by itself must do so
+    anyway, because it may be the replacement of those nodes.
     """
     others = [each for each in token.addresses if not each.endswith(node.peer)]
     file = draft_fleet(token, membership_for(node, token, before), others, before)
@@ -80,7 +83,10 @@ async def ask_fleet(
         tested = await test_addresses(token, node)
         if not file.member.signature:
             strangers: set[str] = set()
-            file = replace(file, member=await ask_members(file.member, token, node, tested, strangers))
+            member = await ask_members(
+                file.member, token, node, tested, strangers, needs_sync=needs_sync
+            )
+            file = replace(file, member=member)
             tested = [
                 Tested(each.address, False, f"{each.address} {UNPROVED}")
                 if each.address in strangers
@@ -113,6 +119,8 @@ async def ask_members(
     node: Identity,
     tested: Sequence[Tested],
     strangers: set[str] | None = None,
+    *,
+    needs_sync: bool = False,
 ) -> Member:
     """Join through one of the nodes that answered. Raises `IdentityError` if it refuses.
 
@@ -138,12 +146,12 @@ async def ask_members(
         return answer
 
     answered = await rank_vouchers([each.address for each in tested if each.answered], ask)
-    member = await ask_to_join(request, token.length, answered, ask)
+    member = await ask_to_join(request, token.length, answered, ask, needs_sync=needs_sync)
     for _ in range(RETRIES):
         if member.signature or not answered:
             break
         await trio.sleep(1)
-        member = await ask_to_join(request, token.length, answered, ask)
+        member = await ask_to_join(request, token.length, answered, ask, needs_sync=needs_sync)
     return member
 
 

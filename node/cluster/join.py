@@ -24,6 +24,7 @@ from aggregator.cluster.membership import (
     request_admission,
     vouch,
 )
+from aggregator.cluster.presence import is_too_old
 from node.cluster.fleet_file import (
     KEY_NAME,
     NAME,
@@ -139,12 +140,15 @@ def membership_for(node: Identity, token: Token, before: FleetFile | None) -> Me
     return request_admission(node.peer, token.invitation, from_seed(token.seed).sign)
 
 
-async def ask_to_join(request: Member, length: int, addresses: Sequence[str], ask: Ask) -> Member:
+async def ask_to_join(
+    request: Member, length: int, addresses: Sequence[str], ask: Ask, *, needs_sync: bool = False
+) -> Member:
     """The membership from the first node that admits this one, else `request`. Raises `IdentityError` if one refuses.
 
-    If nobody answers now, the first member that the running node meets will admit it.
+    If nobody answers now, the first member that the running node meets will admit it. With `needs_sync`, it is also
+    an error if only nodes answer that this one would refuse because of their version.
     """
-    question = encode(Hello(encode(request), __version__, length))
+    question, too_old = encode(Hello(encode(request), __version__, length)), ""
     for address in addresses:
         try:
             answer = await ask(address, PROTOCOL, question)
@@ -153,9 +157,17 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
         if refusal := explain_refusal(read_refusal(answer)):
             raise refusal
         hello = decode_hello(answer)
+        if needs_sync and hello and is_too_old(hello.version):
+            too_old = hello.version
+            continue
         member = decode_member(hello.member) if hello else None
         if member and member.admission == request.admission:
             return member
+    if too_old:
+        raise IdentityError(
+            f"this machine did not join, because the fleet's version {too_old} is too old to share errors with "
+            f"{__version__}: upgrade the fleet's full nodes, and then run `aggregator join` again"
+        )
     return request
 
 

@@ -112,7 +112,7 @@ async def enter_fleet(
 ) -> tuple[FleetFile, list[Tested]]:
     # The machine keeps its old key until the fleet has accepted the new one.
     node = from_seed(os.urandom(KEY_BYTES)) if new_identity else load_or_make(directory / NODE_KEY)
-    fleet, tested = await ask_fleet(token, node, before)
+    fleet, tested = await ask_fleet(token, node, before, needs_sync=not untested)
     if not untested:
         require_answer(tested)
     fleet = write_fleet(directory, token, fleet, time.time())

@@ -26,9 +26,8 @@ DELAY_SHARE = 0.4  # A presence may wait for this share of a period at each hop.
 ABSENT = 1_000  # nodes that are away or have left, and whose last presence is kept
 # Full nodes share a fleet from this release on. When you raise it, delete the branches that name an earlier release.
 OLDEST = (0, 29)
-TOO_OLD_MEMORY = (
-    3_600.0  # A member that is too old is reported for this many seconds after it was last heard.
-)
+# A member that is too old is reported for this many seconds after it was last heard.
+TOO_OLD_MEMORY = 3_600.0
 
 
 class Seen(NamedTuple):
@@ -36,7 +35,7 @@ class Seen(NamedTuple):
     received: float
 
 
-class _TooOld(NamedTuple):
+class TooOld(NamedTuple):
     version: str
     heard: float
 
@@ -79,7 +78,7 @@ class Peers:
         self.seen: dict[str, Seen] = {}  # by peer id; the oldest first
         self.twins = Twins()
         self._recent: dict[str, Seen] = {}  # without those that left or fell silent; the oldest first
-        self._too_old: dict[str, _TooOld] = {}  # by peer id
+        self._too_old: dict[str, TooOld] = {}  # by peer id
 
     def receive(self, peer: str, presence: Presence, now: float) -> bool:
         """Take in a presence. Returns False if it is older than the known one, or its version is too old."""
@@ -109,17 +108,13 @@ class Peers:
         """A member has named its version, in a hello or a presence."""
         self._too_old.pop(peer, None)
         if is_too_old(version):
-            self._too_old[peer] = _TooOld(version, now)
+            self._too_old[peer] = TooOld(version, now)
         if len(self._too_old) > ABSENT:
             del self._too_old[next(iter(self._too_old))]
 
-    def find_too_old(self, now: float) -> dict[str, str]:
-        """The versions of the running members that must be upgraded, by peer id."""
-        return {
-            peer: each.version
-            for peer, each in self._too_old.items()
-            if now - each.heard <= TOO_OLD_MEMORY
-        }
+    def find_too_old(self, now: float) -> dict[str, TooOld]:
+        """The running members that must be upgraded, by peer id."""
+        return {peer: each for peer, each in self._too_old.items() if now - each.heard <= TOO_OLD_MEMORY}
 
     def longest_silence(self) -> float:
         """Seconds without a presence until a node is away."""

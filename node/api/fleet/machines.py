@@ -39,7 +39,8 @@ class MemberList:
         """This node, then those that are here, then the latest of the others."""
         links = {link.peer_id: link for link in self._network.peers()}
         absences = self._attendance.absences()
-        known = {*links, *self._replica.peers.seen, *absences} - {self._replica.peer}
+        refused = self._replica.peers.find_too_old(self._clock.elapsed())
+        known = {*links, *self._replica.peers.seen, *absences, *refused} - {self._replica.peer}
         listens = {address.rpartition("/")[2]: address for address in self._network.others}
         rows = [
             self._peer_row(peer, links.get(peer), absences.get(peer), listens.get(peer, ""))
@@ -98,27 +99,29 @@ class MemberList:
         if not address and presence and presence.addresses:
             address = presence.addresses[0]
         last_presence = now - (elapsed - seen.received) if seen else absence.since if absence else 0.0
+        state = absence.state if absence else self._replica.peers.state(peer, elapsed)
+        if refused := self._replica.peers.find_too_old(elapsed).get(peer):
+            state, last_presence = "refused", now - (elapsed - refused.heard)
         last_seen = now if link else last_presence  # the network cuts a link that does not answer
         synced_at = self._sync.compared.get(peer) if link else None
-        refused_version = self._replica.peers.find_too_old(elapsed).get(peer, "")
         return PeerRow(
             peer=peer,
             machine=machine_name(self._replica.state, peer),
-            state=absence.state if absence else self._replica.peers.state(peer, elapsed),
+            state=state,
             link=link.direction if link else "",
             address=address,
             last_seen=rfc3339(last_seen) if last_seen else "",
             lag=None if synced_at is None else round(elapsed - synced_at, 1),
-            version=refused_version or (presence.version if presence else ""),
+            version=refused.version if refused else presence.version if presence else "",
             settled=bool(presence and presence.synced),
             candidate=sorted(presence.candidate) if presence else [],
             joined=rfc3339(member.joined) if member else "",
             invitation=member.invitation.key.hex() if member else "",
             reason=reason.name if reason else "",
             listens=listens,
-            former=bool(absence and absence.former and not link),
+            former=bool(absence and absence.former and not link and not refused),
             features=presence.features if presence else [],
-            outdated=bool(refused_version or (presence and find_missing(presence.features))),
+            outdated=bool(refused or (presence and find_missing(presence.features))),
         )
 
     def _leader_of(self, repository: str, obstacles: Sequence[Obstacle]) -> Leading:

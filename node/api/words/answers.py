@@ -46,6 +46,7 @@ MACHINE_STATES = {
     "away": "offline",
     "left": "stopped",
     "unknown": "not seen yet",
+    "refused": "refused",
 }
 OBSTACLES = {
     "left": "the node on {} was stopped",

@@ -141,7 +141,7 @@ def test_node_that_is_too_old_is_never_there_and_is_reported_until_its_upgrade()
     peers, current = Peers(), presence(2.0)
     assert not peers.receive("bob", presence(version="0.28.0"), 0.0)
     assert (peers.here(0.0), peers.seen, peers.candidates("acme/app", 0.0)) == ({}, {}, [])
-    assert peers.find_too_old(0.0) == {"bob": "0.28.0"}
+    assert peers.find_too_old(0.0) == {"bob": ("0.28.0", 0.0)}
     assert peers.receive("bob", current, 1.0)
     assert (peers.find_too_old(1.0), peers.candidates("acme/app", 1.0)) == ({}, ["bob"])
 
@@ -151,5 +151,5 @@ def test_node_that_is_too_old_is_no_longer_reported_after_its_goodbye_or_a_long_
     for peer in ("bob", "carol"):
         peers.note_version(peer, "0.25.0", 0.0)
     peers.receive("bob", presence(version="0.25.0", leaving=True), 1.0)
-    assert peers.find_too_old(TOO_OLD_MEMORY) == {"carol": "0.25.0"}
+    assert peers.find_too_old(TOO_OLD_MEMORY) == {"carol": ("0.25.0", 0.0)}
     assert peers.find_too_old(TOO_OLD_MEMORY + 1) == {}

@@ -171,6 +171,9 @@ class FakeNode:
         peer.say({"hello": 1, "node": "fake", "next": self.marks.get(peer.session, 0) + 1})
 
     def _single(self, peer: Peer, record: Map) -> bool:
+        if "check_in" in record:
+            peer.say({"checked_in": True})
+            return True
         if not record.get("counted"):
             self.records.append(record)
         peer.say({"ack": 1, **self.manners.known})

@@ -94,8 +94,6 @@ def test_installation_creates_an_issue_serves_the_page_and_has_units(
     del node.environment["PYTHONPATH"]
     outside = {"env": node.environment, "cwd": tmp_path}
     assert str(home) in run(python, "-c", "import node; print(node.__file__)", **outside)
-    moved = "import node.jobs.perform as old, node.tasks.perform as new; print(old is new, old.__file__)"
-    assert f"True {home}" in run(python, "-c", moved, **outside)
     with node, ExitStack() as stack:
         for _ in range(3):
             subprocess.run([python, "-c", CRASH], capture_output=True, **outside)

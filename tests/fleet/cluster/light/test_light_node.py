@@ -44,8 +44,8 @@ FLEET_COMMANDS = (
 )  # fmt: skip
 NOT_IMPORTED = {
     "aggregator.cluster.sync2", "aggregator.notify", "aggregator.pulls", "apprise", "github", "jinja2", "libp2p",
-    "node.api.commands", "node.api.queries", "node.cluster.service", "node.github", "node.jobs", "node.notify",
-    "node.roles.full", "node.sandbox", "node.store.state", "node.web", "requests",
+    "node.api.commands", "node.api.queries", "node.cluster.service", "node.github", "node.notify",
+    "node.roles.full", "node.sandbox", "node.store.state", "node.tasks", "node.web", "requests",
 }  # fmt: skip
 LIST_MODULES = """
 import atexit, pathlib, runpy, sys

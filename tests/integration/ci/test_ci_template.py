@@ -1,6 +1,7 @@
 """`aggregator ci template` in a checkout."""
 
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -135,7 +136,7 @@ def test_template_leaves_itself_out_and_check_names_each_change(folder, fix):
     assert (outdated.code, outdated.value) == (1, {"add": ["New"], "remove": ["3.10"]})
 
 
-@pytest.mark.parametrize("content", [b"a: [", b"- a", b"name: [a]", b"\x00\x01"])
+@pytest.mark.parametrize("content", [b"a: [", b"- a", b"name: [a]", b"\x01"])
 def test_broken_workflow_is_named(folder, content, capsys):
     (folder / "c.yml").write_bytes(content)
     with pytest.raises(Problem, match=r"c\.yml is not a valid workflow"):
@@ -145,3 +146,13 @@ def test_broken_workflow_is_named(folder, content, capsys):
         ".github/workflows/c.yml",
     ]
     assert "c.yml is not a valid workflow" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("content", [b"\x00\x01", "name: New\non: push\n".encode("utf-16-le")])
+def test_workflow_in_another_encoding_is_named_with_the_remedy(folder, content, capsys):
+    (folder / "c.yml").write_bytes(content)
+    message = r"c\.yml: it has another encoding; save this file as UTF-8"
+    with pytest.raises(Problem, match=message):
+        template(CLI, check=True)
+    assert ".github/workflows/c.yml" in template(CLI).value["workflows"]
+    assert re.search(message, " ".join(capsys.readouterr().err.split()))

@@ -1,9 +1,9 @@
 # A node in a container: see docs/reference/install.md.
-FROM python:3.13-slim AS build
+FROM python:3.15-slim AS build
 COPY . /src
 RUN sh /src/tools/venv.sh python3 /opt/error-aggregator
 
-FROM python:3.13-slim
+FROM python:3.15-slim
 COPY --from=build /opt/error-aggregator /opt/error-aggregator
 COPY configs/error-aggregator.toml /etc/error-aggregator/config.toml
 # Podman gives an empty volume to the account of the next container that mounts it, so the spool contains a file.

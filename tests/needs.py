@@ -31,7 +31,4 @@ needs_loop_mount = pytest.mark.skipif(
     os.geteuid() != 0 or not os.path.exists("/dev/loop-control") or not shutil.which("mkfs.ext4"),
     reason="needs root, loop devices and mkfs.ext4",
 )
-needs_uwsgi = pytest.mark.skipif(
-    not shutil.which("uwsgi_python3"), reason="needs Debian's uwsgi-plugin-python3"
-)
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

@@ -6,11 +6,11 @@ fail() {
     echo "make: $*" >&2
     exit 2
 }
-"$1" -c '' || fail "$1 does not run; install Python 3.11 or later, or name it: make PYTHON=python3.12"
-"$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-    fail "$1 is older than 3.11; install a newer one and name it: make PYTHON=python3.12"
+"$1" -c '' || fail "$1 does not run; install Python 3.14 or later, or name it: make PYTHON=python3.15"
+"$1" -c 'import sys; sys.exit(sys.version_info < (3, 14))' ||
+    fail "$1 is older than 3.14; install a newer one and name it: make PYTHON=python3.15"
 "$1" -c 'import sqlite3, sys; sys.exit(sqlite3.sqlite_version_info < (3, 34))' 2>/dev/null ||
-    fail "$1 lacks SQLite 3.34 or later; name a Python that has it: make PYTHON=python3.12"
+    fail "$1 lacks SQLite 3.34 or later; name a Python that has it: make PYTHON=python3.15"
 "$1" -c 'import ensurepip, venv' 2>/dev/null && exit 0
 # Debian ships this part of the standard library as a separate package.
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then

@@ -24,7 +24,7 @@ jobs:
         part: [1, 2, 3]
     # The tests run as root on Debian, and create namespaces and mounts. The init process reaps their orphans.
     container:
-      image: python:3.11-trixie
+      image: python:3.14-trixie
       options: --privileged --init
     steps:
       # The tests of compatibility run earlier commits, so they need the whole history.
@@ -41,7 +41,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: python:3.11-trixie
+      image: python:3.14-trixie
       options: --privileged --init
     env:
       AGGREGATOR_TEST_NO_SKIP: "1"

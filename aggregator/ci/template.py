@@ -46,7 +46,7 @@ _CONDITION = """\
 _INSTALL = """\
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.12"
+          python-version: "3.15"
       - name: Install error-aggregator
         env:
           # An address that pip can install, such as git+https://HOST/OWNER/REPO@COMMIT

@@ -1,8 +1,8 @@
 """Check that libp2p is installed, and otherwise name the command that installs it.
 
-On Python 3.14 and later, libp2p requires packages that do not build, and that a node never calls. A package cannot
-tell pip to leave out a dependency of a dependency. So there, the extra `node` installs only what libp2p really needs,
-and the user adds libp2p itself with `--no-deps`.
+libp2p requires packages that do not build, and that a node never calls. A package cannot tell pip to leave out a
+dependency of a dependency. So the extra `node` installs only what libp2p really needs, and the user adds libp2p itself
+with `--no-deps`.
 
 The user must add libp2p again after `pipx reinstall`. `pip check` lists the omitted dependencies, which is harmless.
 """

@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 
 import anyio
 import anyio.to_thread
+import jwt
 from github import Auth, Github, GithubRetry
 from github.Repository import Repository
 from requests import RequestException
@@ -267,8 +268,13 @@ def _limited(resource: str, text: str, wait: float) -> NotSent:
 def _auth(token: GitHubToken) -> Auth.Auth:
     if token.app is None:
         return Auth.Token(token.secret.reveal())
-    key = Auth.AppAuth(token.app.app_id, token.secret.reveal())
-    return key.get_installation_auth(token.app.installation_id)
+
+    def sign(claims: dict[str, Any]) -> str:
+        """PyGithub's own function passes the key as text, which PyJWT has deprecated."""
+        return jwt.encode(claims, jwt.Key.load(token.secret.reveal(), "RS256"))
+
+    app = Auth.AppAuth(token.app.app_id, sign_func=sign)
+    return app.get_installation_auth(token.app.installation_id)
 
 
 def _renew_token(g: Github) -> None:

@@ -25,6 +25,7 @@ SYSTEM = [
     "/lib",
     "/lib64",
     sys.base_prefix,
+    Path(sys.base_prefix).resolve(),  # pyenv may only link to the folder
     sys.prefix,
     ROOT / "aggregator",
     ROOT / "node",

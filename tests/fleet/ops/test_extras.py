@@ -153,7 +153,7 @@ def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop
 
 
 def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp_path):
-    user.install("[node]" if sys.version_info < (3, 14) else "[node,libp2p]")
+    user.install("[node,libp2p]")
     user.run(f'python -c "{IMPORT_ALL}"')
     node = FilingNode(tmp_path, shop, BY_HAND)
     command = str(user.programs / "aggregator")
@@ -188,8 +188,6 @@ def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp
 
 def test_commands_print_how_to_add_libp2p_and_that_works_without_pip(user, tmp_path):
     user.install("[node]")
-    if sys.version_info < (3, 14):  # The extra includes libp2p only on these versions.
-        user.run("pip uninstall --yes libp2p")
     config = tmp_path / ".config/error-aggregator/config.toml"
     config.parent.mkdir(parents=True)
     config.write_text(CONFIG.format(directory=tmp_path) + listening(0))

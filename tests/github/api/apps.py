@@ -33,7 +33,7 @@ def the_app(call: Call) -> App:
         app = call.world.apps[int(str(issuer))]
         claims = jwt.decode(
             statement,
-            app.public_key,
+            jwt.Key.load(app.public_key, "RS256"),
             algorithms=["RS256"],
             options={"verify_exp": False, "verify_iat": False},
         )

@@ -1,7 +1,8 @@
-"""Debian's uWSGI forks without Python's hooks, and runs threads only with `enable-threads`."""
+"""uWSGI forks without Python's hooks, and its master must run no thread."""
 
 import fcntl
 import signal
+import sys
 
 import pytest
 
@@ -9,12 +10,13 @@ from aggregator.client.sender import SPOOL_FILES
 from tests.integration.client.reports import count
 from tests.integration.client.servers import Server
 from tests.integration.fake_node import FakeNode, read_spool
-from tests.needs import needs_uwsgi
 
-pytestmark = [needs_uwsgi, pytest.mark.long]
+pytestmark = pytest.mark.long
 
 APP = """
-import logging, os, aggregator
+import logging, os, aggregator, uwsgi
+if "without-threads" in uwsgi.opt:
+    del uwsgi.has_threads
 aggregator.install("shop")
 from aggregator.client import handover
 handover.ONCE_SECONDS = handover.MINUTE_SECONDS = 60  # On a busy machine, errors would go to the spool.
@@ -38,8 +40,8 @@ def application(environ, start_response):
 
 def serve(folder, *options):
     (folder / "shop.py").write_text(APP)
-    command = "uwsgi_python3 --http-socket web.sock --module shop --master --processes 2"
-    return Server(folder, *command.split(), *options)
+    common = "--http-socket web.sock --module shop --master --processes 2"
+    return Server(folder, sys.executable, "-c", "import pyuwsgi; pyuwsgi.run()", *common.split(), *options)
 
 
 def read_unlocked_spool(folder):
@@ -72,7 +74,7 @@ def test_errors_of_master_and_workers_arrive_once_while_the_server_is_idle(tmp_p
 
 
 def test_worker_without_threads_writes_few_spool_files_and_sends_the_rest_after_the_outage(tmp_path):
-    with serve(tmp_path, "--processes", "1") as server:
+    with serve(tmp_path, "--processes", "1", "--set", "without-threads=1") as server:
         server.get("/?300")
         assert count(read_unlocked_spool(tmp_path)) == {"the cache is cold": 1, "no flour": SPOOL_FILES}
         with FakeNode(tmp_path / "ingest.sock") as node:

@@ -87,7 +87,7 @@ def read_kubernetes() -> Container:
 def enter(container: Container, host: Path) -> list[str]:
     """A command that runs the rest of its line as root in the container. `host`: has the sockets and the spool."""
     places = {"/run/error-aggregator": host, "/var/spool/error-aggregator": host / "spool"}
-    system = ["/usr", "/bin", "/lib", "/lib64", sys.base_prefix]
+    system = ["/usr", "/bin", "/lib", "/lib64", os.path.realpath(sys.base_prefix)]
     folders = {parent for path in (*system, *container.mounts) for parent in Path(path).parents}
     command = ["bwrap", "--unshare-uts", "--hostname", CONTAINER, "--unshare-net", "--cap-add", "ALL"]
     for folder in sorted({*folders, Path("/app")}):

@@ -19,7 +19,7 @@ PIN = f"libp2p=={VERSION}"
 
 def test_extras_and_manual_name_the_version_that_the_node_requires():
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
-    assert f"{PIN}; python_version < '3.14'" in extras["node"]
+    assert not [each for each in extras["node"] if each.startswith("libp2p")]
     assert extras["libp2p"] == [PIN]
     assert f"--no-deps {PIN}\n" in (ROOT / "docs/reference/install.md").read_text()
 

@@ -73,7 +73,7 @@ def read_requirements_of_libp2p():
 
 
 def test_extra_allows_no_version_that_libp2p_refuses():
-    """On Python 3.14 and later, pip does not see the requirements of libp2p."""
+    """Pip does not see the requirements of libp2p."""
     ours, theirs = read_extra(), read_requirements_of_libp2p()
     assert {"noiseprotocol", "protobuf"} <= ours.keys() & theirs.keys()
     for name in ours.keys() & theirs.keys():

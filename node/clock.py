@@ -5,13 +5,11 @@ import time
 from collections import deque
 from collections.abc import Generator
 from contextlib import contextmanager
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import trio
 
 from aggregator.base.steps import Slowly
-
-T = TypeVar("T")
 
 SECONDS = 0.003  # A slice lasts this long, which is far less than the delay that other clients tolerate.
 # seconds of CPU time that a slice has in any case, because the system may stop the process meanwhile
@@ -125,7 +123,7 @@ class Load:
                 self._break_end = time.monotonic() + spent / 2
 
 
-async def run_in_slices(steps: Slowly[T]) -> T:
+async def run_in_slices[T](steps: Slowly[T]) -> T:
     """Take all `steps`, with pauses between slices. Returns their result.
 
     After a long slice, the pause lasts as long as the slice, because an answer needs several rounds of the event loop.

@@ -229,7 +229,7 @@ class Request:
         is_last = self._version == "1.0" or "close" in self.headers.get("connection", "").lower()
         self.may_continue = not is_last
 
-    async def respond(self, response: Response, keep_alive: bool) -> "Request | None":
+    async def respond(self, response: Response, keep_alive: bool) -> Request | None:
         """Send the answer. Then wait for the next request, or until the client closes the connection."""
         await self.wait_turn()  # many requests may run out of time at once
         self.is_answered = True

@@ -121,7 +121,7 @@ def verify_key(key: bytes, message: bytes, signature: bytes) -> bool:
     """Whether the private half of the public `key` signed `message`."""
     try:
         Ed25519PublicKey.from_public_bytes(key).verify(signature, message)
-    except (ValueError, InvalidSignature):
+    except ValueError, InvalidSignature:
         return False
     return True
 
@@ -231,7 +231,7 @@ def _find_owner(client: tuple[str, int], server: tuple[str, int]) -> int:
             kernel.send(_DIAG_REQUEST.pack(*head, *ports, *hosts, -1))
             answer = kernel.recv(_DIAG_ANSWER.size, socket.MSG_DONTWAIT)
         kind, state, uid, inode = _DIAG_ANSWER.unpack(answer)
-    except (OSError, struct.error):
+    except OSError, struct.error:
         return UNKNOWN_USER
     # a closed socket has no inode, and seems to belong to root
     found = kind == _SOCK_DIAG_BY_FAMILY and state in _CONNECTED and inode

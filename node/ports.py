@@ -49,8 +49,8 @@ async def serve_control(
     settings: LiveSettings,
     paths: Places,
     passed: Passed,
-    control: "Starlette",
-    metrics: "CommonMetrics",
+    control: Starlette,
+    metrics: CommonMetrics,
 ) -> None:
     """Start to answer on the control socket, and on the port for metrics if there is one."""
     await nursery.start(serve_socket, passed.get("control"), paths.control, control)
@@ -61,7 +61,7 @@ async def serve_control(
 async def serve_socket(
     passed: Bound | None,
     path: Path,
-    control: "Starlette",
+    control: Starlette,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Answer on the control socket. Raises `SocketError` before it has started."""
@@ -83,7 +83,7 @@ async def serve_socket_on_demand(
 
 
 async def serve_port(
-    address: str, metrics: "CommonMetrics", task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    address: str, metrics: CommonMetrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
     """Serve the metrics on a loopback port. Any user can take that port first, so the node also runs without it."""
     try:

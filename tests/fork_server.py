@@ -123,7 +123,7 @@ def exit_quickly(status):
     try:
         sys.stdout.flush()
         sys.stderr.flush()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         sys.exit(status)
     os._exit(status)
 

@@ -82,10 +82,14 @@ class Shape(namedtuple("Shape", "key values kinds texts frames")):  # pyright: i
 
     def fill(self, values: Sequence[str]) -> tuple[str, list[str], str]:
         """Message, messages and stack trace with other values."""
-        text = "".join(map(str.__add__, self.texts, (*values, "")))
+        text = "".join(map(str.__add__, self.texts, (*values, ""), strict=False))
         _, message, *rest = text.split(BREAK)
         start = len(rest) - len(self.frames) - 1
-        return message, rest[:start], "".join(map(str.__add__, rest[start:], (*self.frames, "")))
+        return (
+            message,
+            rest[:start],
+            "".join(map(str.__add__, rest[start:], (*self.frames, ""), strict=False)),
+        )
 
 
 def read_shape(message: str, messages: Sequence[str] = (), stack_trace: str = "") -> Shape | None:
@@ -150,5 +154,5 @@ def read_freedom(answer: Any, shape: Shape) -> Freedom | None:
         told = answer["shape"]
         freedom = Freedom(tuple(told["free"]), frozenset(told["reserved"]), told.get("free_ids") is True)
         return freedom if "" in freedom.mask(shape.values) or freedom.has_free_ids else None
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return None

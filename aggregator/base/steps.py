@@ -10,21 +10,12 @@ returns a result of type `T`. Calling it does nothing until the generator is run
 - In a test, write `result = finish(work())`, which never pauses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
-TYPE_CHECKING = False  # the client imports this file, and `typing` is slow to import
-if TYPE_CHECKING:
-    from typing import TypeVar
-
-    T = TypeVar("T")
-    Slowly = Generator[None, None, T]  # yields between two steps, and returns the result
-else:
-    Slowly = Generator
+type Slowly[T] = Generator[None, None, T]  # yields between two steps, and returns the result
 
 
-def finish(work: Slowly[T]) -> T:
+def finish[T](work: Slowly[T]) -> T:
     """Do all of `work` at once."""
     while True:
         try:

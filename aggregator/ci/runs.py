@@ -124,7 +124,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         stem = short_hash(re.split(r" \(| / ", job)[0], STEM_CHARS)
         return self.branch_key + stem + short_hash(job + task, JOB_CHARS - STEM_CHARS)
 
-    def siblings(self, runs: Iterable["Run"]) -> list["Run"]:
+    def siblings(self, runs: Iterable[Run]) -> list[Run]:
         """The other runs of this workflow, line and task that are green or red, the oldest first."""
         line, task, title = self.branch_key, self.task, self.title_key
         found = (

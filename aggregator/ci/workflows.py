@@ -103,7 +103,7 @@ def read_typed(scalar: Any) -> Any:
         return (
             _new_parser().constructor.construct_object(scalar) if scalar.tag in _TYPED else scalar.value
         )
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         raise Unsuitable from None
 
 

@@ -186,7 +186,7 @@ class Connection:
                 self.closed = True
         try:
             return self._codec.split(self._in)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             self.closed = True  # the program on this socket is not a node
             return []
 

@@ -46,7 +46,7 @@ def read_entry(line: str | bytes) -> Entry | None:
             str(fields.get("__CURSOR", "")),
             str(fields.get("_BOOT_ID", "")),
         )
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None
     return None if fields.get("_COMM") in ("systemd", "systemd-coredum") else entry
 

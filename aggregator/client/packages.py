@@ -156,7 +156,7 @@ def _list_distributions(root: str) -> dict[str, Distribution]:
     try:
         with os.scandir(root) as entries:
             names = [entry.name for entry in entries if entry.name.endswith("-info")]
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         return {}
     distributions: dict[str, Distribution] = {}
     for found in filter(None, map(_METADATA_DIRECTORY().fullmatch, sorted(names))):

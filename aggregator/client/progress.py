@@ -17,9 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from datetime import timedelta
-    from typing import Any, TypeVar
-
-    Function = TypeVar("Function", bound=Callable[..., Any])
+    from typing import Any
 
 
 def expect_progress(within: str | float | timedelta | None = None) -> Expectation:
@@ -49,7 +47,7 @@ class Expectation:
         self._package = name_package(caller)
         self._place = f"{caller.f_code.co_filename}:{caller.f_lineno}"
 
-    def __call__(self, function: Function) -> Function:
+    def __call__[Function: Callable[..., Any]](self, function: Function) -> Function:
         def run(*args: Any, **kwargs: Any) -> Any:
             with self:
                 return function(*args, **kwargs)

@@ -5,7 +5,7 @@ count can be subtracted. Its other fields apply if any occurrence remains.
 """
 
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -13,8 +13,6 @@ from aggregator.counts.day import DayKey
 from aggregator.counts.summary import TITLES, ErrorSummary, Kind
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total
-
-Counted = TypeVar("Counted", Sum, Total)
 
 
 class Facet(NamedTuple):
@@ -86,7 +84,9 @@ def select_days(
     return selected
 
 
-def _subtract(counted: Counted, service: str, counts: Excluding) -> Counted | None:
+def _subtract[Counted: (Sum, Total)](
+    counted: Counted, service: str, counts: Excluding
+) -> Counted | None:
     facets = count_facets(counted, service)
     gone = {facet.environment: count for facet, count in facets.items() if counts.excludes(facet)}
     if not gone:

@@ -5,7 +5,6 @@ There may be 100,000 errors. So each one has a rank, which is renewed when someb
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar
 
 from aggregator.base import limits
 from aggregator.base.steps import Slowly, finish
@@ -24,8 +23,6 @@ from aggregator.counts.summary import (
 from aggregator.counts.tally import ServiceFilter, Tally, group_of
 
 RELATED = 100  # one user can report thousands of errors with the same type and place
-T = TypeVar("T")
-K = TypeVar("K")
 
 
 class Summaries:
@@ -385,7 +382,7 @@ def _add(counts: Counts, kind: Kind, at: int, count: int) -> int:
     return -1
 
 
-def discard(index: dict[K, set[T]], key: K, member: T) -> None:
+def discard[K, T](index: dict[K, set[T]], key: K, member: T) -> None:
     """Take `member` from `index[key]`, and the key with its last member."""
     members = index[key]
     members.discard(member)

@@ -6,13 +6,11 @@ the summary `is_stale` until `History.summary` has read them again.
 
 import math
 from collections.abc import Collection, Iterator, Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
 from aggregator.counts.tally import Tally, Total
-
-T = TypeVar("T")
 
 # This `related_key` marks a machine's fault. Unlike a cause, it stays in the history.
 FAULT_KEY = "fault"
@@ -134,7 +132,7 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
         return size + sum(KIND_BYTES + COUNT_BYTES * len(counts) for _, counts in self.all_counts())
 
 
-def add_count(counts: dict[T, int], key: T, count: int) -> None:
+def add_count[T](counts: dict[T, int], key: T, count: int) -> None:
     """`count` may be negative. A key without occurrences is removed."""
     if left := counts.get(key, 0) + count:
         counts[key] = left
@@ -146,7 +144,7 @@ def _names(counts: Mapping[str, int], whole: int) -> Collection[str]:
     return counts if sum(counts.values()) >= whole else (*counts, "")
 
 
-def _with(known: tuple[T, ...] | None, names: Collection[T]) -> tuple[T, ...] | None:
+def _with[T](known: tuple[T, ...] | None, names: Collection[T]) -> tuple[T, ...] | None:
     if known is None:
         return None
     for name in names:

@@ -5,7 +5,7 @@ throws one of the `failures`.
 """
 
 from collections.abc import Callable, Generator
-from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 import msgspec
 
@@ -14,28 +14,26 @@ from aggregator.github.claims import Claim, Kind
 from aggregator.github.failures import Rejected, is_hidden_pull
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey
-from aggregator.state.declaration import Declared, Names
-
-T = TypeVar("T")
+from aggregator.state.declaration import Declared
 
 
-class Call(msgspec.Struct, Generic[T], frozen=True):
+class Call[T](msgspec.Struct, frozen=True):
     """Base of all calls; `T` is the type of the answer."""
 
     # in the audit log, for calls that change what people see on GitHub
     action: ClassVar[str] = ""
 
 
-Steps = Generator[Call[Any], Any, T]
+type Steps[T] = Generator[Call[Any], Any, T]
 
 
-def ask(call: Call[T]) -> Steps[T]:
+def ask[T](call: Call[T]) -> Steps[T]:
     """Make one call: `answer = yield from ask(call)`."""
     answer: T = yield call
     return answer
 
 
-def try_ask(call: Call[T]) -> Steps[T | None]:
+def try_ask[T](call: Call[T]) -> Steps[T | None]:
     """Like `ask`, but None if GitHub rejects only this call, for example because an issue was deleted."""
     try:
         return (yield from ask(call))
@@ -273,7 +271,7 @@ class ReadSample(Call[ErrorRecord | None], frozen=True):
     group: str = ""  # if this node holds the latest record of this group, that one
 
 
-class Compute(Call[T], frozen=True):
+class Compute[T](Call[T], frozen=True):
     """The result of `work`, which changes nothing and may take too long for the event loop."""
 
     work: Callable[[], T]
@@ -294,7 +292,7 @@ class SaveDecision(Call[None], frozen=True):
     value: Any
 
 
-def save_decision(kind: Declared[T, *Names], *names: *Names, value: T | None) -> Steps[None]:
+def save_decision[T, *Names](kind: Declared[T, *Names], *names: *Names, value: T | None) -> Steps[None]:
     return ask(SaveDecision(*kind.change(*names, value=value)))
 
 

@@ -48,11 +48,11 @@ class Claim(msgspec.Struct, frozen=True, kw_only=True):
         plain = replace(self, sha="", parent="")
         return msgspec.json.encode(plain, order="deterministic").decode()
 
-    def released(self, at: float) -> "Claim":
+    def released(self, at: float) -> Claim:
         """The claim given back: surely nothing was created under it."""
         return replace(self, state="released", at=at, parent=self.sha, sha="")
 
-    def filed(self, number: int, at: float, generation: int = 0) -> "Claim":
+    def filed(self, number: int, at: float, generation: int = 0) -> Claim:
         """The claim with the issue of this generation."""
         return replace(
             self,
@@ -72,7 +72,7 @@ def read_claim(message: str, sha: str) -> Claim | None:
     """The claim in a commit message; None if the message is not a valid claim."""
     try:
         claim = msgspec.convert(upgrade_claim(_claims.decode(message.strip())), Claim)
-    except (msgspec.DecodeError, UnicodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeError, RecursionError:
         return None
     numbers = claim.attempt >= 1 and claim.floor >= 0 and claim.generation >= 0
     valid = numbers and bool(claim.nonce) and (claim.number > 0) == (claim.state == "filed")

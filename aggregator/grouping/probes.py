@@ -171,7 +171,7 @@ def _reserve_statuses(shape: Shape) -> set[str]:
 
 def _find_places(record: ErrorRecord, shape: Shape, messages: int) -> Slowly[tuple[int, ...]]:
     """The indexes of the values where no special value has a rule. `messages`: how many further ones were sent."""
-    text = "".join(map(str.__add__, shape.texts, (*shape.values, "")))
+    text = "".join(map(str.__add__, shape.texts, (*shape.values, ""), strict=False))
     dates = [found.span() for found in _DATE.finditer(text)]
     has_command, has_secret = _COMMAND.search(text), may_name_secret(text.lower())
     places: list[int] = []

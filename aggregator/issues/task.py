@@ -31,7 +31,7 @@ class Caps(msgspec.Struct, frozen=True):
     divides_day: bool = False
 
     @property
-    def share(self) -> "Caps":
+    def share(self) -> Caps:
         """The part that one service may use for errors that are not critical."""
         ordinary = self.for_severity(0)
         return Caps(
@@ -39,7 +39,7 @@ class Caps(msgspec.Struct, frozen=True):
             math.ceil(ordinary.day * 2 / 3) if self.divides_day else ordinary.day,
         )
 
-    def for_severity(self, severity: int) -> "Caps":
+    def for_severity(self, severity: int) -> Caps:
         """The part that an error may use. The last quarter, rounded down, is kept for critical errors."""
         if limits.SEVERITIES[severity] == "critical":
             return self
@@ -85,7 +85,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     site: str = ""  # `web.url`
     github_site: str = ""  # such as `https://github.com`
     # a paragraph with the team's category and advice, or nothing; it may be slow, so it belongs in a `Compute`
-    describe_cause: "Callable[[ErrorRecord], str]" = lambda _: ""
+    describe_cause: Callable[[ErrorRecord], str] = lambda _: ""
 
     def url_of(self, repository: str) -> str:
         """The web page of a repository. It is empty if the site or the repository is unknown."""
@@ -112,12 +112,12 @@ class Outcome(NamedTuple):
 class FilingTask(msgspec.Struct, frozen=True):
     """One group that is due, or that is filed and was seen again."""
 
-    bundle: "Bundle"
+    bundle: Bundle
     now: float  # Unix seconds, read once for the run
     nonce: str  # drawn for this run; names this attempt in the claim
     number: int = 0  # of its issue, if the shared state has one
     holder: str = ""  # login by which this fleet created the issue, according to its claim
-    kind: "Kind" = "issue"  # what this task creates
+    kind: Kind = "issue"  # what this task creates
     request: int = 0  # how often people have asked for this pull request
     round: int = 0  # of a pull request: see `aggregator.pulls.proposing.recurring`
 
@@ -129,7 +129,7 @@ class FilingTask(msgspec.Struct, frozen=True):
     def group(self) -> str:
         return self.bundle.group
 
-    def about(self, group: str, generation: int) -> "FilingTask":
+    def about(self, group: str, generation: int) -> FilingTask:
         """The same task for a group that is joined with this one, or for a later generation."""
         bundle = replace(self.bundle, group=group, generation=generation)
         return replace(self, bundle=bundle)
@@ -162,7 +162,7 @@ class RetryState:
     stopped_run: bool = False  # this task ended the last run, so it goes last in the next one
     # for these, no comments need to be read any more
     settled_events: set[str] = field(default_factory=set[str])
-    unfinished: "Issue | None" = None  # a new issue that may lack assignees or labels
+    unfinished: Issue | None = None  # a new issue that may lack assignees or labels
     tries_left: int = 0  # to add them
 
     def observe(self, head: str, elapsed: float) -> None:

@@ -66,7 +66,7 @@ def match_wording(record: ErrorRecord) -> FaultKind | None:
             return kind
     types = [record.type_name, *(each.type for each in record.exceptions[1:])]
     messages = [record.message_of(index).lstrip() for index in range(len(types))]
-    if any(map(_reports_gpu_fault, types, messages)):
+    if any(map(_reports_gpu_fault, types, messages, strict=True)):
         return FaultKind.GPU
     return FaultKind.FULL_DISK if any(map(_reports_no_space, messages)) else None
 

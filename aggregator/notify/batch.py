@@ -1,7 +1,6 @@
 """The events that wait for one destination. If it is full, new errors give way to all other events."""
 
 from collections import Counter
-from typing import Generic, TypeVar
 
 from aggregator.notify.events import FIRST
 
@@ -9,10 +8,8 @@ ROOM = 50  # events in one notification
 # new errors that one user reported; less than half, because a user can also report as the unknown user
 ROOM_OF_USER = 20
 
-T = TypeVar("T")
 
-
-class Batch(Generic[T]):
+class Batch[T]:
     def __init__(self) -> None:
         self.items: list[T] = []
         self.omitted = 0  # events that found no room

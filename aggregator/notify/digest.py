@@ -8,7 +8,7 @@ but an error that went on is counted from the midnight before the period.
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from aggregator.base.steps import Slowly
 from aggregator.base.times import DAY, HOUR
@@ -16,8 +16,6 @@ from aggregator.counts.facets import Facet, count_facets, guess_facets
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.trend import parts_of
 from aggregator.knowledge.totals import Knowledge
-
-T = TypeVar("T")
 
 PERIODS = {"daily": DAY, "weekly": 7 * DAY}
 FIRST_DUE = 4 * DAY + 6 * HOUR  # Monday, 5 January 1970, 06:00 UTC
@@ -42,7 +40,7 @@ class Period(NamedTuple):
     now: float
 
     @classmethod
-    def since(cls, start: float, now: float, horizon: float, window: int) -> "Period":
+    def since(cls, start: float, now: float, horizon: float, window: int) -> Period:
         start = max(start, now - KEPT_DAYS * DAY) // window * window
         return cls(start, start // DAY * DAY if start < horizon else start, now)
 
@@ -134,7 +132,7 @@ def _read_occurrences(
                 yield Occurrences(part.at, part.service, number)
 
 
-def share_lines(lists: Sequence[Sequence[T]], room: int) -> list[T]:
+def share_lines[T](lists: Sequence[Sequence[T]], room: int) -> list[T]:
     """The first items of all lists, in their order. The lists take turns, so that a long list displaces no other."""
     turns = chain.from_iterable(
         zip_longest(*([place] * len(each[:room]) for place, each in enumerate(lists)))

@@ -23,10 +23,10 @@ class NumberedLine(NamedTuple):
     is_marked: bool = False  # as an error, by the system that ran the job
     unwrapped: wrappers.Line | None = None
 
-    def with_content(self, unwrapped: wrappers.Line) -> "NumberedLine":
+    def with_content(self, unwrapped: wrappers.Line) -> NumberedLine:
         return NumberedLine(self.number, self.text, self.is_marked, unwrapped)
 
-    def with_text(self, content: str) -> "NumberedLine":
+    def with_text(self, content: str) -> NumberedLine:
         """The same printed line, of which only this part counts."""
         return self.with_content(wrappers.Line(self.source, content))
 

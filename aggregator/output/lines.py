@@ -94,7 +94,7 @@ class Tail:
             del self._data[:extra]
             self._is_cut = True
 
-    def keep_last(self, size: int) -> "Tail":
+    def keep_last(self, size: int) -> Tail:
         """Return a tail with only the last `size` bytes."""
         if size >= len(self._data):
             return self

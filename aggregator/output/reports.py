@@ -349,7 +349,7 @@ def _read_go_event(text: str) -> list[str]:
     """Package, test and output of a line of `go test -json`."""
     try:
         event: dict[str, object] = json.loads(text) if '"Output"' in text else {}
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         event = {}
     values = (str(event.get(key, "")) for key in ("Package", "Test", "Output"))
     return [value.encode(errors="replace").decode() for value in values]

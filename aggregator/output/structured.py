@@ -93,7 +93,7 @@ def remove_locals(line: str) -> str:
     try:
         kept = json.loads(line[start:], object_hook=_drop_locals)
         return line[:start] + _repair(json.dumps(kept, ensure_ascii=False))
-    except (ValueError, RecursionError):  # it was cut
+    except ValueError, RecursionError:  # it was cut
         return line.partition('"locals"')[0].partition("Traceback")[0] if '{"' in line else line
 
 
@@ -107,7 +107,7 @@ def _drop_locals(fields: Fields) -> Fields:
 def _parse_json(line: str) -> Fields:
     try:
         return _flatten(json.loads(line)) if line.startswith("{") else {}
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         # Syslog, the journal and `lines` cut long lines. The first field of each name counts.
         pairs = _JSON_PAIR.findall(line) if len(line) >= CUT_CHARS else []
         return {name.lower(): number or _unquote(f'{text}"') for name, text, number in reversed(pairs)}

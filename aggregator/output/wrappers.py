@@ -255,6 +255,6 @@ def _read_json(line: str) -> _Content | None:
         text = (
             text.removesuffix("\n").encode(errors="replace").decode()
         )  # JSON can spell half a character
-    except (ValueError, TypeError, KeyError, AttributeError, OverflowError, RecursionError):
+    except ValueError, TypeError, KeyError, AttributeError, OverflowError, RecursionError:
         return None
     return _Content(source[:SOURCE_CHARS], text, priority, is_cut)

@@ -7,7 +7,7 @@ chance (reservoir sampling). `next_due` says ahead which record is the next one,
 import math
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -24,8 +24,6 @@ from aggregator.redact import (
     redact_value,
 )
 from aggregator.redact.sql import mask_sql, mask_sql_lines
-
-T = TypeVar("T", bound=msgspec.Struct)
 
 SLOTS = 2  # samples that a node keeps of a signature and day
 
@@ -141,7 +139,7 @@ def _redact_each(texts: list[str]) -> Slowly[list[str]]:
     return redacted
 
 
-def _redact_fields(struct: T, *names: str) -> T:
+def _redact_fields[T: msgspec.Struct](struct: T, *names: str) -> T:
     for name in names:
         text = getattr(struct, name)
         if (redacted := _redact_name(text)) != text:

@@ -546,5 +546,5 @@ def _format_clock(time: float | str | None) -> str:
         return time[11:23].partition(" ")[0]
     try:
         return "" if time is None else datetime.fromtimestamp(time, UTC).strftime("%H:%M:%S.%f")[:12]
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return ""

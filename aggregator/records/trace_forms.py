@@ -24,7 +24,7 @@ class Thrown(NamedTuple):
     message: str
     link: Link
     frames: list[Frame]  # innermost first
-    children: list["Thrown"]
+    children: list[Thrown]
 
     @property
     def heading(self) -> str:

@@ -39,7 +39,7 @@ class Cursor:
         try:
             with open(self.path, encoding="ascii", errors="replace") as file:
                 position = file.read(256).strip()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return ""
         except OSError as error:
             self.problem = f"cannot read {self.path}: {error.strerror}"

@@ -124,5 +124,5 @@ def _read_syslog_time(year: str | None, month: str, day: str, clock: str) -> flo
 def _read_iso_time(text: str) -> float | None:
     try:
         return datetime.fromisoformat(text).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

@@ -127,7 +127,7 @@ def _read_text(path: str) -> str:
             status = os.fstat(file.fileno())
             if stat.S_ISREG(status.st_mode) and status.st_size <= FILE_BYTES:
                 return file.read(FILE_BYTES)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pass
     return ""
 

@@ -163,7 +163,7 @@ def _next_by_cron(plan: Plan, after: int) -> tuple[int, int]:
                 return times[1], min(times[2] - times[1], times[3] - times[2])
     except CronSimError as error:
         reason = str(error).lower()
-    except (AssertionError, TypeError, ValueError, OverflowError):  # cronsim does not check all mixtures
+    except AssertionError, TypeError, ValueError, OverflowError:  # cronsim does not check all mixtures
         reason = "bad field"
     raise BadScheduleError(
         f"cannot use the schedule {plan.schedule!r} ({reason}): "
@@ -189,5 +189,5 @@ def _find_zone(name: str) -> tzinfo | None:
 
     try:
         return ZoneInfo(name)
-    except (KeyError, ValueError, OSError, TypeError):
+    except KeyError, ValueError, OSError, TypeError:
         return None

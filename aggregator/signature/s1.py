@@ -99,7 +99,7 @@ class Chain(NamedTuple):
 
     causes: list[int]  # the exception itself and its causes; the root exception is the last
     contexts: list[int]
-    members: list["Chain"]  # of all groups among them
+    members: list[Chain]  # of all groups among them
 
 
 class Description(NamedTuple):

@@ -2,18 +2,15 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar, TypeVarTuple, cast, is_typeddict
+from typing import Any, cast, is_typeddict
 
 import msgspec
-
-V = TypeVar("V")
-Names = TypeVarTuple("Names")
 
 Change = tuple[str, str, Any]  # kind, subject and value of a decision
 
 
 @dataclass(frozen=True)
-class Subject(Generic[*Names]):
+class Subject[*Names]:
     """What a decision is about. In its text, spaces separate the names."""
 
     count: int | None  # of the names; None: any number
@@ -21,7 +18,7 @@ class Subject(Generic[*Names]):
     split: Callable[[str], tuple[*Names]]
 
 
-class Declared(Generic[V, *Names]):
+class Declared[V, *Names]:
     """Read it with `SharedState.read` or `items`, and write it with `change`. `accepts` is a stricter check."""
 
     def __init__(

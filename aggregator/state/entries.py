@@ -79,6 +79,6 @@ def is_well_formed(decision: Decision) -> bool:
         return False
     try:
         decision.rank()
-    except (TypeError, RecursionError):  # a map with other keys than strings has no fixed order
+    except TypeError, RecursionError:  # a map with other keys than strings has no fixed order
         return False
     return True

@@ -10,7 +10,7 @@ import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import aclosing
 from itertools import islice
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import quote, unquote
 
 import msgspec
@@ -76,7 +76,6 @@ ABOUT_ERRORS = (
 Handler = Callable[[Request], Awaitable[object]]
 Handlers = dict[tuple[str, str], Handler]  # by method and path; the first match wins
 Serve = Callable[..., Awaitable[None]]  # hypercorn's own type leaves parts unknown
-T = TypeVar("T")
 
 _log = structlog.get_logger("control")
 
@@ -100,7 +99,7 @@ async def serve(
     await cast("Serve", hypercorn_serve)(application, config, task_status=task_status)
 
 
-def control_application(queries: "Queries", commands: "Commands", metrics: CommonMetrics) -> Starlette:
+def control_application(queries: Queries, commands: Commands, metrics: CommonMetrics) -> Starlette:
     async def bundle(request: Request) -> object:
         if request.query_params.get("dry_run"):
             return await as_filer(lambda _: queries.dry_run())(request)
@@ -186,7 +185,7 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
     return _make_application(handlers | about_errors, metrics)
 
 
-def light_application(answers: "LightAnswers", metrics: CommonMetrics) -> Starlette:
+def light_application(answers: LightAnswers, metrics: CommonMetrics) -> Starlette:
     async def refuse(_request: Request) -> object:
         raise answers.make_refusal()
 
@@ -209,7 +208,7 @@ def light_application(answers: "LightAnswers", metrics: CommonMetrics) -> Starle
     return _make_application(handlers, metrics)
 
 
-def _machine_handlers(machine: "OwnMachine") -> Handlers:
+def _machine_handlers(machine: OwnMachine) -> Handlers:
     def read_disk(request: Request) -> int:
         return msgspec.convert(request.query_params.get("disk", 0), int, strict=False)
 
@@ -219,7 +218,7 @@ def _machine_handlers(machine: "OwnMachine") -> Handlers:
     }
 
 
-def _error_handlers(errors: "ErrorList") -> Handlers:
+def _error_handlers(errors: ErrorList) -> Handlers:
     def read_filter(request: Request, **usual: object) -> OccurrenceFilter:
         return msgspec.convert({**usual, **request.query_params}, OccurrenceFilter, strict=False)
 
@@ -277,7 +276,7 @@ def _read_release_filter(request: Request) -> ReleaseFilter:
     return msgspec.convert(dict(request.query_params), ReleaseFilter, strict=False)
 
 
-def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
+def _with_body[T](body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
     async def handler(request: Request) -> object:
         data = bytearray()
         async with aclosing(request.stream()) as stream:
@@ -290,7 +289,7 @@ def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
     return handler
 
 
-def _with_user(body: type[T], run: Callable[[T, str], Awaitable[object]]) -> Handler:
+def _with_user[T](body: type[T], run: Callable[[T, str], Awaitable[object]]) -> Handler:
     """`run` also gets the name of the person who gives the command."""
 
     def handler(request: Request) -> Awaitable[object]:

@@ -39,33 +39,33 @@ class Services:
 
     context: Context
     known: Knowledge
-    state: "StateStore"
-    issues: "IssueService"
-    cluster: "Cluster | None"
-    ingest: "IngestService"
-    notifier: "Notifier"
+    state: StateStore
+    issues: IssueService
+    cluster: Cluster | None
+    ingest: IngestService
+    notifier: Notifier
     loop: LoopDelay
-    sentry: "SentryReceiver | None" = None  # None in tests
-    ci: "CiService | None" = None
-    joiner: "Joiner | None" = None
-    patterns: "PatternService | None" = None
-    schedules: "ScheduleService | None" = None
-    eraser: "Eraser | None" = None
-    occurrences: "OccurrenceStore | None" = None
+    sentry: SentryReceiver | None = None  # None in tests
+    ci: CiService | None = None
+    joiner: Joiner | None = None
+    patterns: PatternService | None = None
+    schedules: ScheduleService | None = None
+    eraser: Eraser | None = None
+    occurrences: OccurrenceStore | None = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
-    troubles: "TroubleWatch | None" = None
-    faults: "FaultWatch | None" = None
-    runs: "RunService | None" = None
-    renames: "RenameService | None" = None
+    troubles: TroubleWatch | None = None
+    faults: FaultWatch | None = None
+    runs: RunService | None = None
+    renames: RenameService | None = None
 
     @cached_property
-    def filers(self) -> "Filers":
+    def filers(self) -> Filers:
         from node.api.issues.filers import Filers  # a light node does without
 
         return Filers(self.context, self.issues, self.cluster, self.ci)
 
     @cached_property
-    def progress(self) -> "ProgressIndex":
+    def progress(self) -> ProgressIndex:
         from node.api.errors.progress import ProgressIndex
 
         return ProgressIndex(self)
@@ -77,20 +77,20 @@ class LightServices:
 
     context: Context
     known: Knowledge
-    sender: "LightSender | None"
-    ingest: "IngestService"
+    sender: LightSender | None
+    ingest: IngestService
     loop: LoopDelay
-    sentry: "SentryReceiver"
-    joiner: "Joiner"
+    sentry: SentryReceiver
+    joiner: Joiner
     seeds: Sequence[str]  # addresses of full nodes
-    eraser: "Eraser | None" = None
-    occurrences: "OccurrenceStore | None" = None
+    eraser: Eraser | None = None
+    occurrences: OccurrenceStore | None = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
     started: float = field(default_factory=time.time)  # Unix seconds
-    faults: "FaultWatch | None" = None
+    faults: FaultWatch | None = None
 
     @property
-    def patterns(self) -> "Naming | None":
+    def patterns(self) -> Naming | None:
         return self.ingest.naming
 
 

@@ -4,7 +4,7 @@ import base64
 import time
 from collections.abc import Awaitable, Callable
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import msgspec
@@ -36,8 +36,6 @@ from node.ci.refs import read_ref
 from node.github.client import PER_PAGE, TIMEOUT, get
 from node.github.issues import ListPart, read_list, read_page, read_problem
 from node.github.repository import Session
-
-T = TypeVar("T")
 
 BRANCH_AGE = 3_600.0  # seconds for which the name of the default branch is believed
 REMEMBERED = 100  # answers with their ETag, for each repository
@@ -168,7 +166,7 @@ def _seconds(moment: datetime | None) -> int:
     return int(moment.timestamp()) if moment else 0
 
 
-async def _read_if_changed(
+async def _read_if_changed[T](
     session: Session,
     repository: Repository,
     path: str,
@@ -190,7 +188,7 @@ async def _read_if_changed(
     return part
 
 
-async def _unless_absent(reading: Awaitable[T]) -> T | None:
+async def _unless_absent[T](reading: Awaitable[T]) -> T | None:
     try:
         return await reading
     except Rejected as failure:

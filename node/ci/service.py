@@ -53,7 +53,7 @@ class CiService:
         context: Context,
         state: StateStore,
         issues: IssueService,
-        ingest: "IngestService",
+        ingest: IngestService,
         notify: Callable[[Event], None],
     ) -> None:
         self.watches: dict[str, Watch] = {}  # by repository in lower case, while this node is its filer

@@ -72,7 +72,7 @@ class Cli:
     def node(self) -> Client:
         return Client(self.socket or self.places.control)
 
-    def for_writing(self) -> "Cli":
+    def for_writing(self) -> Cli:
         return replace(self, may_create=True)
 
 

@@ -65,7 +65,7 @@ class Verb(argparse.ArgumentParser):
             self.find_command(value)
         super()._check_value(action, value)
 
-    def find_command(self, name: str) -> "Verb":
+    def find_command(self, name: str) -> Verb:
         if name not in self.commands:
             self.refuse(f"unknown command {name!r}", self._suggest_command(name))
         return self.commands[name]

@@ -8,7 +8,7 @@ The topics are `view` (`api/issues/filers.py`), `run` (file now), `token` (check
 """
 
 from collections.abc import Awaitable, Callable
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import msgspec
 import trio
@@ -22,8 +22,6 @@ PROTOCOL = "/error-aggregator/direct/1"
 RELAYS = 2
 LONGEST = 25.0  # seconds for an answer; the network cuts a request after 30
 NO_ROUTE = b""  # as an answer: the request was not delivered
-
-T = TypeVar("T")
 
 
 class DirectRequest(msgspec.Struct, frozen=True):
@@ -41,10 +39,12 @@ class Direct:
         self._handlers: dict[str, Callable[[bytes], Awaitable[Any]]] = {}
         self._last_way: dict[str, str] = {}  # by member: the neighbour that reached it
 
-    def serve(self, topic: str, question: type[T], handler: Callable[[T], Awaitable[Any]]) -> None:
+    def serve[T](self, topic: str, question: type[T], handler: Callable[[T], Awaitable[Any]]) -> None:
         self._handlers[topic] = lambda body: handler(decode(body, type=question))
 
-    async def ask(self, peer: str, topic: str, question: object, answer: type[T], seconds: float) -> T:
+    async def ask[T](
+        self, peer: str, topic: str, question: object, answer: type[T], seconds: float
+    ) -> T:
         """Raises `NetworkError`; the member may have got the request all the same."""
         received = NO_ROUTE
         with trio.move_on_after(seconds):

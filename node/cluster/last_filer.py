@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 LOOK = 2.0  # seconds between two looks at settings and election
 
 
-async def keep_publishing(context: Context, election: "Election", state: StateStore) -> None:
+async def keep_publishing(context: Context, election: Election, state: StateStore) -> None:
     while True:
         await publish_filer(context, election, state)
         await wait_beat(LOOK)
 
 
-async def publish_filer(context: Context, election: "Election", state: StateStore) -> None:
+async def publish_filer(context: Context, election: Election, state: StateStore) -> None:
     """Call this at a stop, too: the fleet must not miss a node whose issues were just turned off."""
     with suppress(StoreError):  # `status` shows it, and the next look tries again
         for repository, value in dict(_find_values(context, election, state.shared)).items():
@@ -36,7 +36,7 @@ async def publish_filer(context: Context, election: "Election", state: StateStor
 
 
 def _find_values(
-    context: Context, election: "Election", shared: SharedState
+    context: Context, election: Election, shared: SharedState
 ) -> Iterator[tuple[str, LastFiler | None]]:
     if not election.is_synced():  # this node may have a successor
         return

@@ -58,7 +58,7 @@ def require_shared(key: str) -> None:
         )
 
 
-def check_values(found: Iterable["FleetValue"]) -> dict[str, Any]:
+def check_values(found: Iterable[FleetValue]) -> dict[str, Any]:
     """By key. Settings that are not shared, and values or list items that this version refuses, are ignored."""
     values: dict[str, Any] = {}
     for key, entry, value, *_ in found:

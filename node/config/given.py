@@ -31,9 +31,7 @@ def forget_given(directory: Path) -> None:
         (directory / NOTE).unlink()
 
 
-def drop_replaced(
-    local: Loaded, environment: Mapping[str, str], fleet: Iterable["FleetValue"]
-) -> Loaded:
+def drop_replaced(local: Loaded, environment: Mapping[str, str], fleet: Iterable[FleetValue]) -> Loaded:
     """`local` without the repository that `enable` wrote, if somebody has changed the fleet's since."""
     changed = max((each.changed for each in fleet if each.key == REPOSITORY), default=0)
     if changed:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Generator, Iterable
 from contextlib import contextmanager, suppress
 from email.utils import parsedate_to_datetime
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from urllib.parse import quote, urlsplit
 
 import msgspec
@@ -46,7 +46,6 @@ from node.github.token import App, GitHubToken, TokenError, TokenKind, find_toke
 
 log = structlog.get_logger("github")
 
-T = TypeVar("T")
 
 RENEWAL_SECONDS = 60.0  # While GitHub refuses the token, the node looks for a new one this often.
 _DENIALS = (Reason.FORBIDDEN, Reason.REPOSITORY_MISSING)  # Another token may not get these answers.
@@ -93,7 +92,7 @@ class GitHub(Session):
             **dict.fromkeys(OPTIONAL_LISTS, optional_lists),
         }
 
-    async def perform(self, call: Call[T]) -> T:
+    async def perform[T](self, call: Call[T]) -> T:
         """Carry out one request. Raises NotSent, Unsure and Rejected, as the request says, and nothing else."""
         if not isinstance(call, WHOLE_REPOSITORY):
             return await self._perform(call)
@@ -110,7 +109,7 @@ class GitHub(Session):
             raise
         self.denied.discard(repository.lower())
 
-    async def _perform(self, call: Call[T]) -> T:
+    async def _perform[T](self, call: Call[T]) -> T:
         kind = type(call)
         lane = self._lane_of.get(kind, self)
         try:

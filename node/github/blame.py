@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 import anyio
 import msgspec
@@ -17,8 +17,6 @@ from node.github.client import get
 from node.github.errors import GRAPHQL_ERROR
 from node.github.repository import Session
 
-T = TypeVar("T")
-
 PATIENCE = 6.0  # seconds for one answer
 # After a slow answer, that request is skipped for this many seconds, so that many new issues wait only once.
 PAUSE = 60.0
@@ -32,7 +30,7 @@ _BLAME = """blame(path: $%s) { ranges { startingLine endingLine commit {
 
 class WireObject(msgspec.Struct, frozen=True, rename="camel"):
     oid: str
-    target: "WireObject | None" = None
+    target: WireObject | None = None
     text: str | None = None
     is_truncated: bool = False
 
@@ -128,7 +126,7 @@ async def compare_commits(session: Session, call: CompareCommits) -> frozenset[s
     return await _read_in_time(session, call, repository.url, read, "core")
 
 
-async def _query(
+async def _query[T](
     session: Session,
     call: ReadObjects | ReadBlame,
     fields: str,
@@ -154,7 +152,7 @@ async def _query(
     return await _read_in_time(session, call, repository.url, read, "graphql")
 
 
-async def _read_in_time(
+async def _read_in_time[T](
     session: Session, call: Call[Any], url: str, read: Callable[[Github], T], resource: str
 ) -> T:
     key = url, type(call).__name__

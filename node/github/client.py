@@ -21,7 +21,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 import anyio
 import anyio.to_thread
@@ -52,8 +52,6 @@ REDIRECTS = frozenset({301, 307, 308})
 DOUBLINGS = 4  # after several rate limits in a row, wait at most 16 times as long as GitHub asked
 # seconds in which a write must have its turn; with `TIMEOUT` far below the takeover age of a claim
 START = 10.0
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -140,16 +138,16 @@ class GitHubClient:
         self._limiter = anyio.CapacityLimiter(1)
         self._limits = defaultdict[str, _RateLimit](_RateLimit)  # by resource
 
-    def share_limits(self, other: "GitHubClient") -> None:
+    def share_limits(self, other: GitHubClient) -> None:
         """Obey the same rate limits as `other`, if it has the same token and server."""
         if (self.token, self._base_url) == (other.token, other._base_url):
             self._limits = other._limits
 
-    async def read(self, ask: Callable[[Github], T], *, resource: str = "core") -> T:
+    async def read[T](self, ask: Callable[[Github], T], *, resource: str = "core") -> T:
         """Carry out one request that is safe to repeat. Raises NotSent and Rejected."""
         return await self._call(ask, resource, write=False)
 
-    async def write(self, action: str, act: Callable[[Github], T], *, resource: str = "core") -> T:
+    async def write[T](self, action: str, act: Callable[[Github], T], *, resource: str = "core") -> T:
         """Carry out one write, once. Raises NotSent, Unsure and Rejected. `action`: for the statistics."""
         if self.token.app is not None:
             # if this fails, the write was surely not sent
@@ -185,7 +183,7 @@ class GitHubClient:
         for lane in self._lanes:
             lane.close()
 
-    async def _call(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
+    async def _call[T](self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
         self._check_limit(resource)
         self.statistics.calls += 1
         try:
@@ -206,7 +204,7 @@ class GitHubClient:
         self._main.is_refused = False
         return answer
 
-    async def _send(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
+    async def _send[T](self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
         async with self._turn:
             self._check_limit(resource)  # a call before this one may have met it
             return await anyio.to_thread.run_sync(
@@ -245,7 +243,7 @@ class Lane(GitHubClient):
         self._main = main
         main._lanes.append(self)
 
-    async def _send(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
+    async def _send[T](self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
         for number in range(0 if write else RETRIES):
             with suppress(RequestException):
                 return await super()._send(work, resource, write=write)

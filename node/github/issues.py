@@ -7,7 +7,7 @@ twice and none is missed. Each page is converted at once, because strangers may 
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import partial
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
 import msgspec
@@ -54,12 +54,11 @@ from node.github.repository import FACTS_AGE, Session
 LONGEST_LIST = 200  # pages
 COMMENT_CHARS = 500  # of a comment that are kept
 
-T = TypeVar("T")
 
 log = structlog.get_logger("github")
 
 
-class ListPart(NamedTuple, Generic[T]):
+class ListPart[T](NamedTuple):
     """The items of one or several pages."""
 
     items: list[T]
@@ -69,7 +68,7 @@ class ListPart(NamedTuple, Generic[T]):
     wait: float = 0.0  # seconds that GitHub wants between two polls
 
 
-async def read_list(
+async def read_list[T](
     client: GitHubClient,
     url: str,
     query: Mapping[str, str],
@@ -86,7 +85,7 @@ async def read_list(
     return part
 
 
-async def read_page(
+async def read_page[T](
     client: GitHubClient,
     url: str,
     query: Mapping[str, str],

@@ -50,7 +50,7 @@ class RepositoryFacts:
     has_pulls: bool = True
 
     @classmethod
-    def read(cls, repository: Repository) -> "RepositoryFacts":
+    def read(cls, repository: Repository) -> RepositoryFacts:
         data = repository.raw_data
         permissions: dict[str, bool] = data.get("permissions") or {}
         return cls(
@@ -98,7 +98,7 @@ class Session:
         self._known: dict[str, Repository] = {}
         self._read_at: dict[str, float] = {}  # elapsed time
 
-    def open_lane(self) -> "Session":
+    def open_lane(self) -> Session:
         """A session that shares all this state, but has its own connection and queue."""
         lane = copy(self)
         lane.client = Lane(self.client)

@@ -11,7 +11,7 @@ See docs/internals/design.md#how-a-storm-stays-cheap.
 
 from collections.abc import Hashable, Sequence
 from functools import lru_cache
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -47,7 +47,6 @@ FREEDOMS = 4
 FIRST_PROBES = (4, 32)
 PROBE_EVERY = 256
 
-T = TypeVar("T")
 
 _counted_name = lru_cache(maxsize=256)(counted_name)  # of checked records, so the names are short
 
@@ -97,7 +96,7 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
         )
 
 
-class Generations(Generic[T]):
+class Generations[T]:
     """A cache with two generations. When the young one is full, the old one is forgotten."""
 
     def __init__(self, size: int) -> None:

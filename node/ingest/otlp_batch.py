@@ -162,7 +162,7 @@ def _decode_protobuf(data: bytes, kind: str) -> Map:
 
     try:
         item: Any = {"resource": Resource, "logs": LogRecord, "traces": Span}[kind].FromString(data)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         raise _not_protobuf() from None
     events: Any = item.events if kind == "traces" else ()
     if len(events) > ATTRIBUTES or sum(len(each.attributes) for each in (item, *events)) > ATTRIBUTES:

@@ -74,7 +74,7 @@ class Connection(RecordStream):
         peer: Peer,
         batcher: Batcher,
         outlook: Outlook,
-        on_answer: Callable[["Connection"], None],
+        on_answer: Callable[[Connection], None],
     ) -> None:
         super().__init__(batcher, peer._asdict())
         self.socket = sock

@@ -195,7 +195,7 @@ def _check_free(path: Path, kind: socket.SocketKind) -> None:
     with socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK) as probe:
         try:
             probe.connect(str(path))
-        except (ConnectionRefusedError, FileNotFoundError):
+        except ConnectionRefusedError, FileNotFoundError:
             return
         except OSError as error:
             why = error.strerror or str(error)

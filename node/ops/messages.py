@@ -16,7 +16,7 @@ def wrap_message(text: str) -> str:
     """
     try:
         columns = os.get_terminal_size(sys.stderr.fileno()).columns
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return text
     return "\n".join(_wrap_line(line, columns or 80) for line in text.split("\n"))
 

@@ -118,5 +118,5 @@ def _ask_git(folder: Path, *arguments: str) -> str:
     command = ["git", "-c", "core.fsmonitor=false", "-C", str(folder), *arguments]
     try:
         return os.fsdecode(subprocess.run(command, capture_output=True, check=True).stdout)  # noqa: S603
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""

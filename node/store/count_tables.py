@@ -4,7 +4,7 @@
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from sqlite3 import Connection
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.msgpack import Decoder, encode
 
@@ -22,8 +22,6 @@ from aggregator.counts.tally import Total
 from node.store import month_tables
 from node.store.database import StoreError, Trouble
 from node.store.store import Operation, Store
-
-T = TypeVar("T")
 
 PAGES = "SELECT peer, incarnation, window, number, sequence, body, signature FROM pages"
 PAGE_KEY = "peer = ? AND incarnation = ? AND window = ? AND number = ?"
@@ -47,10 +45,10 @@ class StoredCounts(CountArchive):
     def __init__(self, store: Store) -> None:
         self._store = store
 
-    def _select(self, query: str, values: Sequence[object], convert: Callable[..., T]) -> list[T]:
+    def _select[T](self, query: str, values: Sequence[object], convert: Callable[..., T]) -> list[T]:
         return self._read(lambda db: [convert(*row) for row in db.execute(query, values).fetchall()])
 
-    def _read(self, query: Callable[[Connection], T]) -> T:
+    def _read[T](self, query: Callable[[Connection], T]) -> T:
         try:
             return self._store.read_nowait(query)
         except UNREADABLE as error:

@@ -264,7 +264,7 @@ def needs_upgrade(path: Path) -> bool:
     try:
         with contextlib.closing(_connect(path, "ro&immutable=1")) as connection:
             return _has_unknown_strict(connection) or _check_version(connection, path) < VERSION
-    except (sqlite3.Error, StoreError):
+    except sqlite3.Error, StoreError:
         return False
 
 

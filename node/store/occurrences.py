@@ -6,7 +6,6 @@ from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import structlog
 import trio
@@ -22,7 +21,6 @@ from node.store.eraser import Eraser
 
 log = structlog.get_logger("occurrences")
 
-T = TypeVar("T")
 
 LIGHT_BYTES = 4 * 1024 * 1024
 UNSAVED_BYTES = 2 * 1024 * 1024  # further ones are dropped
@@ -132,14 +130,14 @@ class OccurrenceStore:
 
         await self._use(erase)
 
-    async def _use(self, work: Callable[[sqlite3.Connection], T]) -> T | None:
+    async def _use[T](self, work: Callable[[sqlite3.Connection], T]) -> T | None:
         """None if there is no file."""
         if self._unsaved:
             await self.save()
         async with self._lock:
             return await self._in_thread(lambda: self._transact(work) if self._path.exists() else None)
 
-    async def _in_thread(self, work: Callable[[], T]) -> T:
+    async def _in_thread[T](self, work: Callable[[], T]) -> T:
         try:
             return await trio.to_thread.run_sync(work)
         except (sqlite3.Error, OSError) as error:
@@ -160,7 +158,7 @@ class OccurrenceStore:
         if not has_disk:
             raise StoreError(Trouble.FULL, self._path, "the disk is nearly full")
 
-    def _transact(self, work: Callable[[sqlite3.Connection], T]) -> T:
+    def _transact[T](self, work: Callable[[sqlite3.Connection], T]) -> T:
         try:
             with closing(occurrence_file.open_file(self._path)) as db, db:
                 return work(db)

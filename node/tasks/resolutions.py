@@ -35,7 +35,7 @@ log = structlog.get_logger("issues")
 class Filer(Protocol):
     """The `IssueService` that owns this service."""
 
-    github: "GitHubAccess"
+    github: GitHubAccess
     performer: Performer
 
     @property

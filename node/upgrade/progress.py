@@ -2,18 +2,15 @@
 
 import time
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
 
 import structlog
-
-T = TypeVar("T")
 
 EVERY = 5.0  # seconds; shorter work logs nothing
 
 log = structlog.get_logger("store")
 
 
-def with_progress(work: str, items: Iterable[T], total: int) -> Iterator[T]:
+def with_progress[T](work: str, items: Iterable[T], total: int) -> Iterator[T]:
     logged = time.monotonic()
     for done, item in enumerate(items):
         if time.monotonic() - logged >= EVERY:

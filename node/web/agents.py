@@ -26,7 +26,7 @@ _SERVER_ERROR = -32000  # JSON-RPC reserves this code for errors that a server d
 class Agents:
     """`make_server(may_change)` returns an MCP server, or raises `ImportError` if the MCP library is missing."""
 
-    def __init__(self, access: Access, make_server: Callable[[bool], "MCPServer"]) -> None:
+    def __init__(self, access: Access, make_server: Callable[[bool], MCPServer]) -> None:
         self._access, self._make_server = access, make_server
         self._servers: dict[Role, MCPServer] = {}
         self._limits = {role: SlidingLimit(_REQUESTS, 60) for role in ("write", "read")}
@@ -56,7 +56,7 @@ class Agents:
             )
             return _refuse(501, text)
 
-    async def _load_server(self, role: Role) -> "MCPServer":
+    async def _load_server(self, role: Role) -> MCPServer:
         """The library is large and slow to import, so a page that no agent uses never loads it."""
         async with self._loading:
             if role not in self._servers:
@@ -67,7 +67,7 @@ class Agents:
 class _Exchange(Response):
     """Lets the library read one request and answer it. Its answer also gets the headers of this response."""
 
-    def __init__(self, server: "MCPServer") -> None:
+    def __init__(self, server: MCPServer) -> None:
         super().__init__()
         del self.headers["content-length"]
         self._server = server

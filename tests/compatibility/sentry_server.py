@@ -17,7 +17,7 @@ class SentryServer(ThreadingHTTPServer):
         self.events = []
         self.dsn = f"http://key@127.0.0.1:{self.server_port}/1"
 
-    def __enter__(self) -> "SentryServer":
+    def __enter__(self) -> SentryServer:
         threading.Thread(target=self.serve_forever).start()
         return self
 

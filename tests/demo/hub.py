@@ -44,7 +44,7 @@ class Hub:
             base_url=self.control, headers=token, trust_env=False, timeout=SECONDS, limits=IDLE
         )
 
-    def at(self, repository: str) -> "Hub":
+    def at(self, repository: str) -> Hub:
         """The same stand-in, for another repository."""
         other = copy.copy(self)
         other.repository = repository

@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 import msgspec
 
@@ -23,8 +22,6 @@ from tests.demo.stage import Stage, open_stage
 from tests.demo.story import Story
 from tests.demo.verdict import BugRow, Facts, judge
 from tests.demo.watch import counted, filers, program_errors
-
-T = TypeVar("T")
 
 VERBS = ("status", "peers", "leader", "issues", "errors")  # commands for looking around
 TROUBLE = (Broken, Refused, Unreachable)
@@ -114,7 +111,7 @@ def _node(actor: Actor) -> NodeRow:
     return NodeRow(name=actor.name, counted=counted(actor), by_gossip=received)
 
 
-def _ask(question: Callable[[], T], otherwise: T) -> T:
+def _ask[T](question: Callable[[], T], otherwise: T) -> T:
     """Return `otherwise` if a node does not answer; the problems already give the reason."""
     with suppress(*TROUBLE):
         return question()

@@ -43,7 +43,7 @@ def read(path: Path | None) -> list[Record]:
     for each in path.read_text().splitlines():
         try:
             found.append(of(json.loads(each)))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             continue
     return found
 

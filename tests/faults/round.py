@@ -35,7 +35,7 @@ class Outcome:
     steps: list[tuple[str, float]] = field(default_factory=list[tuple[str, float]])  # name and seconds
     trouble: list[str] = field(default_factory=list[str])
 
-    def __add__(self, other: "Outcome") -> "Outcome":
+    def __add__(self, other: Outcome) -> Outcome:
         return Outcome(
             **{each.name: getattr(self, each.name) + getattr(other, each.name) for each in fields(self)}
         )

@@ -121,7 +121,7 @@ def commit_of() -> str:
     command = ("git", "describe", "--always", "--exclude=*", "--dirty=+")
     try:
         done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return "?"
     return done.stdout.strip() or "?"
 

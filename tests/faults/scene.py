@@ -82,7 +82,7 @@ class Scene:
         for node in self.fleet.running:
             try:
                 leader = (await node.status()).leader.get(self.fleet.hub.repository)
-            except (Unreachable, Refused):
+            except Unreachable, Refused:
                 continue
             if leader == node.peer:
                 return node

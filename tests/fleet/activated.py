@@ -97,7 +97,7 @@ class ActivatedNode(DaemonProcess):
 
 
 @contextmanager
-def sending(*senders: "Shells | Worker") -> Generator[None]:
+def sending(*senders: Shells | Worker) -> Generator[None]:
     for each in senders:
         each.start()
     try:

@@ -113,7 +113,7 @@ class Cables:
                     await trio.sleep_forever()
                 await trio.sleep(self.delay)
                 await sink.send_all(data)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass
         connection.scope.cancel()
 

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import cache
 from itertools import combinations
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import trio
@@ -36,7 +36,6 @@ from tests.sender import Map, Sender, error, new_session, numbered
 WITHIN = 10.0  # seconds: twice the five within which every node must know a count
 # seconds for an operation that takes at most ten on an idle machine, so that a broken test ends
 PATIENCE = 120.0
-T = TypeVar("T")
 LOOK = 0.1  # seconds between two checks of a state that sends no event
 SETTINGS = f"""\
 [bundle]
@@ -252,7 +251,7 @@ class Fleet:
     async def _sees(self, node: FleetNode, others: Sequence[FleetNode]) -> bool:
         try:
             rows, status = await node.peers(), await node.status()
-        except (Unreachable, Refused):
+        except Unreachable, Refused:
             return False
         there = [rows.get(other.peer) for other in others if other is not node]
         return status.settled and all(
@@ -347,7 +346,7 @@ async def all_of(conditions: Iterable[Awaitable[bool]]) -> bool:
     return all([await each for each in conditions])
 
 
-async def together(job: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
+async def together[T](job: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
     """Run the job for all of them at once."""
     async with trio.open_nursery() as nursery:
         for item in items:

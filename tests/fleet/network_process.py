@@ -98,7 +98,7 @@ class Processes:
 
 
 @asynccontextmanager
-async def processes(directory: Path, patience: float) -> AsyncGenerator[Processes, None]:
+async def processes(directory: Path, patience: float) -> AsyncGenerator[Processes]:
     """Yield a factory of node processes, and kill them after the test."""
     with trio.fail_after(patience):
         async with trio.open_nursery() as nursery:

@@ -5,7 +5,7 @@ import re
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from aggregator.github.claims import ref
 from tests.integration.standin import Hub
@@ -17,10 +17,8 @@ COUNT = re.compile(
     r"^\*\*(?:Last seen on [\w ]+\.\*\* It occurred )?(?:at least )?([\d,]+) times?\b", re.MULTILINE
 )
 
-T = TypeVar("T")
 
-
-def eventually(
+def eventually[T](
     look: Callable[[], T], what: str, patience: float = PATIENCE, shown: Callable[[], Any] = str
 ) -> T:
     """Call `look` until it returns a true value, and return that. `shown`: text for the error after a timeout."""

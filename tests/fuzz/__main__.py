@@ -47,7 +47,7 @@ def fuzz(name: str, seconds: int) -> bool:
     return running.returncode == 0
 
 
-def follow(name: str, running: "subprocess.Popen[str]", log: Path) -> None:
+def follow(name: str, running: subprocess.Popen[str], log: Path) -> None:
     """Write all output to the log. Print a progress line sometimes, and all output after an error."""
     told, failing = 0.0, False
     assert running.stderr

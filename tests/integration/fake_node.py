@@ -79,7 +79,7 @@ class FakeNode:
         self._changed = threading.Condition()
         self._thread: threading.Thread | None = None
 
-    def __enter__(self) -> "FakeNode":
+    def __enter__(self) -> FakeNode:
         self.start()
         return self
 

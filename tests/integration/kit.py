@@ -54,11 +54,11 @@ class Running:
     ingest: IngestService
     store: Store
     counting: CountStore
-    gate: "Gate"
+    gate: Gate
     places: Places
     clock: FakeClock
     scope: trio.CancelScope
-    talkers: list["Talker"] = field(default_factory=list["Talker"])
+    talkers: list[Talker] = field(default_factory=list["Talker"])
 
     def counts(self) -> dict[str, int]:
         """Occurrences by title."""
@@ -81,7 +81,7 @@ class Running:
             if name.startswith("refused_")
         }
 
-    async def talk(self) -> "Talker":
+    async def talk(self) -> Talker:
         """Open a connection for the length of the block."""
         talker = Talker(await trio.open_unix_socket(str(self.places.ingest)))
         self.talkers.append(talker)

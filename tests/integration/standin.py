@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import github
 import httpx
@@ -22,7 +22,6 @@ from tests import forked
 ROOT = Path(__file__).parents[2]
 PATIENCE = 60.0  # seconds for an eventual result
 IDLE = httpx.Limits(keepalive_expiry=2.0)  # seconds; shorter than the server keeps an idle connection
-T = TypeVar("T")
 
 
 @dataclass
@@ -159,7 +158,7 @@ def started(*arguments: str) -> Generator[Hub]:
             process.wait(PATIENCE)  # the process removes its repositories
 
 
-def eventually(look: Callable[[], T | None]) -> T:
+def eventually[T](look: Callable[[], T | None]) -> T:
     """Call `look` until it returns a true value, and return that."""
     end = time.monotonic() + PATIENCE
     while time.monotonic() < end:
@@ -170,7 +169,7 @@ def eventually(look: Callable[[], T | None]) -> T:
     raise AssertionError(f"nothing came in {PATIENCE} s")
 
 
-def at_once(jobs: list[Callable[[], T]]) -> list[T]:
+def at_once[T](jobs: list[Callable[[], T]]) -> list[T]:
     """Call all functions in parallel threads, and return their results."""
     with ThreadPoolExecutor(len(jobs)) as pool:
         return [future.result() for future in [pool.submit(job) for job in jobs]]

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from starlette.applications import Starlette
 
@@ -42,8 +42,6 @@ from node.tasks.issues import BundleResult, IssueService, OtherNodes
 from node.tasks.runs import RunService
 from tests.memory_database import MemoryDatabase
 from tests.unit.factories import ALICE, name, tally
-
-T = TypeVar("T")
 
 NOW = 1_800_000_900.0
 WINDOW = 1_800_000_000
@@ -82,7 +80,7 @@ class MemoryStore:
     def read_nowait(self, query):
         return query(self.database)
 
-    async def read(self, query: Callable[[sqlite3.Connection], T]) -> T:
+    async def read[T](self, query: Callable[[sqlite3.Connection], T]) -> T:
         return query(self.database)
 
     async def size(self) -> int:

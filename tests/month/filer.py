@@ -34,7 +34,7 @@ class Filer(Desk):
         for group in self.watch.tracker.errors:
             self.known.shared.mark_changed(group)
 
-    def successor(self) -> "Filer":
+    def successor(self) -> Filer:
         """Another node, which knows only what the fleet shares."""
         other = Filer(self.github, "bob" if self.node == "alice" else "alice", self.known)
         other.samples, other.largest = self.samples, self.largest

@@ -30,7 +30,7 @@ def list_bugs(truth: Truth) -> list[list[Call]]:
     return list(bugs.values())
 
 
-def callers_are_joined(stage: "Stage", threshold: int) -> None:
+def callers_are_joined(stage: Stage, threshold: int) -> None:
     """All nodes must form the same errors from the callers, and each error must contain only one bug.
 
     A bug may remain several errors only if each of them has an issue or a mute of its own.
@@ -62,7 +62,7 @@ def callers_are_joined(stage: "Stage", threshold: int) -> None:
             assert not issues or count >= threshold, f"an issue is open too early for {title}"
 
 
-async def further_callers_get_no_issue(stage: "Stage", threshold: int) -> None:
+async def further_callers_get_no_issue(stage: Stage, threshold: int) -> None:
     """Report a new outer caller of each bug to the repaired fleet. A bug that has an issue must get no other issue.
 
     Without this check, a fleet that always files before it joins would keep all promises.

@@ -32,7 +32,7 @@ FUNCTION = "train_one_epoch"  # in each stack trace
 class SimClient(Transport):
     """One program that reports to one node."""
 
-    def __init__(self, world: World, node: "SimNode", title: str) -> None:
+    def __init__(self, world: World, node: SimNode, title: str) -> None:
         super().__init__(lambda: None, Counters())  # pyright: ignore[reportArgumentType]  # it has no settings
         self.world = world
         self.node = node

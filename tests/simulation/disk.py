@@ -45,7 +45,7 @@ class Database(MemoryDatabase):
 
 
 class Disk:
-    def __init__(self, original: "Disk | None" = None) -> None:
+    def __init__(self, original: Disk | None = None) -> None:
         self.database = Database(isolation_level=None)
         if original:
             original.database.backup(self.database)

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from tests.simulation.director import Stage
 
 
-def mark_duplicate(stage: "Stage", error: int, other: int, *, in_words: bool) -> None:
+def mark_duplicate(stage: Stage, error: int, other: int, *, in_words: bool) -> None:
     """Close the issue of `error` as a duplicate of the issue of `other`, if both are open."""
     github, numbers = stage.github, _list_issues(stage)
     duplicate, original = numbers.get(name(error)), numbers.get(name(other))
@@ -27,13 +27,13 @@ def mark_duplicate(stage: "Stage", error: int, other: int, *, in_words: bool) ->
         github.close(duplicate, "duplicate", duplicate_of=original)
 
 
-def reopen_duplicate(stage: "Stage", error: int) -> None:
+def reopen_duplicate(stage: Stage, error: int) -> None:
     number = _list_issues(stage).get(name(error))
     if stage.originals.pop(number, None):
         stage.github.reopen(number)
 
 
-def duplicates_are_merged(stage: "Stage") -> None:
+def duplicates_are_merged(stage: Stage) -> None:
     """Exactly the marked issues must be closed, and every node must count each error in the last original."""
     if not stage.follows_duplicates:
         return
@@ -50,7 +50,7 @@ def duplicates_are_merged(stage: "Stage") -> None:
             )
 
 
-def _list_issues(stage: "Stage") -> dict[str, int]:
+def _list_issues(stage: Stage) -> dict[str, int]:
     """The issue that the claim of each error names."""
     github = stage.github
     markers = {number: read_issue_marker(KEY, each.issue.body) for number, each in github.issues.items()}

@@ -23,7 +23,7 @@ class Call(NamedTuple):
         return " ".join(map(str, self))
 
     @classmethod
-    def parse(cls, text: str) -> "Call":
+    def parse(cls, text: str) -> Call:
         return cls(*map(int, text.split()))
 
     def make_record(self, **more: Any) -> dict[str, Any]:

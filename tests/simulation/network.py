@@ -32,7 +32,7 @@ class Wires:
     """Delivers messages to the machine that has this name when they arrive, unless a cut separates both."""
 
     world: World
-    nodes: dict[str, "SimNode"] = field(default_factory=dict[str, "SimNode"])  # by machine
+    nodes: dict[str, SimNode] = field(default_factory=dict[str, "SimNode"])  # by machine
     former: list[str] = field(default_factory=list[str])  # peer ids of machines that were replaced
     weather: Weather = field(default_factory=Weather)
     # side by name; messages pass only within a side
@@ -67,7 +67,7 @@ class Wires:
 class VirtualNetwork:
     """The network of one process, with the interface of `node.cluster.network.Network`."""
 
-    def __init__(self, wires: Wires, node: "SimNode") -> None:
+    def __init__(self, wires: Wires, node: SimNode) -> None:
         self.addresses: list[str] = []
         self.node = node
         self._wires = wires
@@ -153,7 +153,7 @@ class VirtualNetwork:
         return answers[0]
 
     async def answer(
-        self, asker: "SimNode", protocol: str, payload: bytes, receive: Callable[[bytes], None]
+        self, asker: SimNode, protocol: str, payload: bytes, receive: Callable[[bytes], None]
     ) -> None:
         with suppress(ValueError, StoreError):
             answer = await self._handlers[protocol](asker.name, payload)

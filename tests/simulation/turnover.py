@@ -13,7 +13,7 @@ APART = 300.0  # seconds between two replacements, at least
 
 
 class Turnover:
-    def __init__(self, stage: "Stage") -> None:
+    def __init__(self, stage: Stage) -> None:
         self._stage, self._world = stage, stage.world
         self._next = 0.0  # earliest time of a replacement
         self._left = 0.0  # when the last machine left

@@ -76,7 +76,7 @@ class SimWorker(SimNode):
     @asynccontextmanager
     async def _open_call(
         self, place: str, _psk: str, _key: bytes, seconds: float
-    ) -> AsyncGenerator["VirtualCall"]:
+    ) -> AsyncGenerator[VirtualCall]:
         assert self.wires
         node, wires = self.wires.nodes[place], self.wires
         is_open = wires.connected(place, self.place) and wires.connected(self.place, place)

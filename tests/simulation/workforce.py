@@ -20,7 +20,7 @@ TABLES = ("light_machines", "shared_state", "machines", "admissions", "peer_ids"
 
 
 class Workforce:
-    def __init__(self, stage: "Stage") -> None:
+    def __init__(self, stage: Stage) -> None:
         self.workers: dict[str, SimWorker] = {}  # by place
         self.former: list[SimWorker] = []
         self._stage, self._world = stage, stage.world

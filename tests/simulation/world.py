@@ -27,7 +27,7 @@ START = 1_700_000_000.0 - 1_700_000_000.0 % 900  # Unix seconds, at the start of
 # Only the loop itself can stop tasks between two steps, and make their order depend on a seed.
 trio_loop: Any = importlib.import_module("trio._core._run")
 
-PROCESS: ContextVar["Process"] = ContextVar("process")  # to which a task belongs
+PROCESS: ContextVar[Process] = ContextVar("process")  # to which a task belongs
 
 
 class World(trio.abc.Clock, trio.abc.Instrument):

@@ -7,7 +7,7 @@ one process; `restarted` is the next one on the same disk.
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -40,8 +40,6 @@ from tests.simulation import checks
 from tests.simulation.github import WRITES, Faults, VirtualGitHub
 from tests.simulation.world import World
 from tests.unit.factories import name, seen
-
-T = TypeVar("T")
 
 WINDOW = 900
 LOOKBACK = 86_400.0
@@ -86,7 +84,7 @@ class Desk:
         self.ahead = 0.0  # seconds by which this node's clock is ahead of GitHub's
         self._author = PageWriter(Origin(node, f"{self.world.random.getrandbits(64):016x}"), WINDOW)
 
-    def restarted(self) -> "Desk":
+    def restarted(self) -> Desk:
         """The next process of this node, with the same disk and an empty memory."""
         desk = Desk(self.github, self.node, self.known)
         desk.policy, desk.settings, desk.sample = self.policy, self.settings, self.sample
@@ -173,7 +171,7 @@ class Desk:
     def settled(self) -> bool:
         return all(each.state == "filed" for each in self.last) and not self.changed
 
-    def _drive(self, steps: Steps[T]) -> Generator[Event, None, T]:
+    def _drive[T](self, steps: Steps[T]) -> Generator[Event, None, T]:
         answer: Any = None
         failure: Failure | None = None
         index = 0

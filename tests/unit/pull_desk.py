@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Generator
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -57,8 +57,6 @@ from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.world import World
 from tests.unit.desk import Desk, Event, Script
 from tests.unit.factories import name
-
-T = TypeVar("T")
 
 CHANGE = Change("requirements.txt", b"PyYAML\n")
 FIX = Fix(
@@ -222,7 +220,7 @@ class PullDesk(Desk):
         task = FilingTask(bundle, now, self._nonce(), number=1, kind="pull")
         return Proposal(task, fix, checked, Head("main", "a" * 40))
 
-    def steps_to_propose(self, proposal: Proposal | None = None) -> Generator[Event, None, None]:
+    def steps_to_propose(self, proposal: Proposal | None = None) -> Generator[Event]:
         """Yield before and after each call."""
         listed = yield from self._drive(_ask_list())
         proposal = proposal or self.proposal()
@@ -253,7 +251,7 @@ class PullDesk(Desk):
         pull = self.github.pulls[this.record.number]
         return self.run(follow(this, pull, self.settings, self.world.now, self.standing))
 
-    def run(self, procedure: Steps[T]) -> T:
+    def run[T](self, procedure: Steps[T]) -> T:
         """Run a procedure without faults."""
         steps = self._drive(procedure)
         while True:

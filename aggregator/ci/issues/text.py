@@ -66,7 +66,7 @@ def read_state(body: str) -> CiError | None:
             if found
             else None
         )
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         return None
 
 

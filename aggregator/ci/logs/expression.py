@@ -68,7 +68,7 @@ class Expression:
         try:
             # It keeps the interpreter's lock. To get that back from a busy thread would take 5 ms for each line.
             return bool(self._compiled.search(line, timeout=SEARCH_SECONDS, concurrent=False))
-        except (TimeoutError, MemoryError):
+        except TimeoutError, MemoryError:
             return None
 
 

@@ -45,7 +45,7 @@ class Tests(NamedTuple):
     has_more: bool = False
     starts: tuple[int, ...] = ()  # of their earlier separate failures in this month
 
-    def join(self, other: "Tests") -> "Tests":
+    def join(self, other: Tests) -> Tests:
         starts, has_more = max(self.starts, other.starts, key=len), self.has_more or other.has_more
         return Tests(other.cause, self.keys | other.keys, self.reasons | other.reasons, has_more, starts)
 

@@ -18,9 +18,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from types import CodeType, FrameType
-    from typing import Any, TypeVar
+    from typing import Any
 
-    T = TypeVar("T")
 
 _HAS_SNAPSHOTS = sys.version_info < (3, 13) and sys.implementation.name == "cpython"
 _IS_FUNCTION = 0x01  # inspect.CO_OPTIMIZED
@@ -42,7 +41,7 @@ def read_locals(frame: FrameType) -> Mapping[str, Any]:
     return variables
 
 
-def store_in_frame(frame: FrameType, key: str, create: Callable[[], T]) -> T:
+def store_in_frame[T](frame: FrameType, key: str, create: Callable[[], T]) -> T:
     """Return the value that `frame` stores under `key`, and create it on the first call. It is freed with the frame.
 
     This also reads a function that calls `locals()`, because nothing else lives exactly as long as its frame.

@@ -44,7 +44,7 @@ def fill_in(event: Any, arguments: Any) -> str:
         arguments = arguments[0]
     try:
         return event % arguments if arguments else str(event)
-    except (TypeError, ValueError, KeyError):
+    except TypeError, ValueError, KeyError:
         return str(event)
 
 

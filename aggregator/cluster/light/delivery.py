@@ -5,7 +5,6 @@ a neighbour has both, too. Then it is settled. To repeat a page is harmless, so 
 """
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
-from typing import TypeVar
 
 import msgspec
 
@@ -13,8 +12,6 @@ from aggregator.base.reason import Reason
 from aggregator.cluster.light.messages import REQUEST_BYTES
 from aggregator.counts.page import INCARNATION_CHARS, Origin, Page, PageKey, window_at, write_body
 from aggregator.counts.tally import MAX_COUNT, Tally
-
-T = TypeVar("T")
 
 SIGN_OF_LIFE = "0" * INCARNATION_CHARS  # the incarnation of the empty page, which is not stored
 SIGN_EVERY = 12 * 3_600  # seconds
@@ -195,7 +192,7 @@ def is_sign_of_life(key: PageKey) -> bool:
     return key.origin.incarnation == SIGN_OF_LIFE
 
 
-def fill_requests(items: Iterable[T], most: int, size_of: Callable[[T], int]) -> Iterator[list[T]]:
+def fill_requests[T](items: Iterable[T], most: int, size_of: Callable[[T], int]) -> Iterator[list[T]]:
     """Lists of at most `most` items and `REQUEST_BYTES`. An item that fits no request is left out."""
     some, used = list[T](), 0
     for item in items:

@@ -98,7 +98,7 @@ def make_open(pattern: Pattern) -> Pattern:
 
 def match_open(text: str, message: str) -> bool:
     """Whether each line of the message equals its line of `text`, or continues it if that line has an open end."""
-    return all(map(_match_line, text.split("\n"), message.split("\n")))
+    return all(map(_match_line, text.split("\n"), message.split("\n"), strict=False))
 
 
 def _match_line(text: str, line: str) -> bool:

@@ -11,7 +11,6 @@ An issue never waits for these facts. If a request fails or is slow, only the fa
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -36,8 +35,6 @@ from aggregator.issues.text.source import ReadTree, Tree, list_refs
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.state.provenance import LastChange, Provenance, ReleaseRange
-
-T = TypeVar("T")
 
 _COMPARED = 4  # files whose text is read for one frame
 _SUBJECT_BYTES = 160
@@ -99,7 +96,7 @@ def find_provenance(
     return (yield from _add_comparison(repository, found, releases, refs, objects))
 
 
-def _ask_or_none(call: Call[T]) -> Steps[T | None]:
+def _ask_or_none[T](call: Call[T]) -> Steps[T | None]:
     try:
         return (yield from ask(call))
     except Failure:

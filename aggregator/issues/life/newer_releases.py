@@ -59,7 +59,7 @@ def note_newer_releases(
 
 
 def _find_change(
-    group: str, shown: Collection[str], filed: Filed, look_at: Callable[[str], "_ServiceReleases"]
+    group: str, shown: Collection[str], filed: Filed, look_at: Callable[[str], _ServiceReleases]
 ) -> dict[str, str] | None:
     """The release that the sentence should name for each service. It is None if the `shown` marks stay."""
     services = filed.services(group)

@@ -4,7 +4,6 @@ An entry stays under the name that the group had then. A merge may change that n
 """
 
 from collections.abc import Iterator
-from typing import TypeVar
 
 from aggregator.base.text import truncate
 from aggregator.knowledge.totals import filed_number
@@ -14,8 +13,6 @@ from aggregator.state.declaration import Declared
 from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.provenance import Provenance
 from aggregator.state.triage import DETAIL_BYTES, Assigned, Deed, IssueLog, Labelled, Resolution
-
-Numbered = TypeVar("Numbered", bound=IssueLog | Assigned | Labelled)
 
 
 def find_resolution(shared: SharedState, group: str, repository: str) -> Resolution | None:
@@ -77,7 +74,7 @@ def describe_closing(closing: Closing) -> Deed:
     return Deed(at, action, closing.by, detail=truncate(closing.issue, DETAIL_BYTES))
 
 
-def _about_issue(
+def _about_issue[Numbered: IssueLog | Assigned | Labelled](
     shared: SharedState, kind: Declared[Numbered, str, str], group: str, repository: str
 ) -> Iterator[Numbered]:
     """The values that name the present issue, that of the canonical group first."""

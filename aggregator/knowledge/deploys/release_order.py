@@ -78,7 +78,7 @@ class ReleaseOrder:
             builds[-1:] if is_bare or [each.key for each in builds] == [wanted.bare_version] else []
         )
 
-    def with_release(self, name: str, now: float) -> "ReleaseOrder":
+    def with_release(self, name: str, now: float) -> ReleaseOrder:
         """The order after a release that has had no error has its first one."""
         sightings = [Sighting(each.service, each.name, each.first, each.last) for each in self.releases]
         return ReleaseOrder([*sightings, Sighting(self._service, name, now, now)])

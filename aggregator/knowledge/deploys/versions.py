@@ -40,7 +40,7 @@ class Version(NamedTuple):
 
 
 class _Ending(NamedTuple):
-    stage: "Stage"  # This is the ending up to `+`, such as `-rc.1`, as an ending of the version 0.
+    stage: Stage  # This is the ending up to `+`, such as `-rc.1`, as an ending of the version 0.
     build: tuple[int, ...]  # It is empty if there is no build number.
     is_preview: (
         bool  # `packaging` reads a preview as a release candidate, but .NET publishes previews first.

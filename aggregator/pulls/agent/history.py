@@ -9,7 +9,7 @@ worked. `pulls try --checkout` knows no earlier fixes.
 import json
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -30,8 +30,6 @@ from aggregator.redact import redact_public
 from aggregator.state import SharedState, joined
 from aggregator.state.ci import CiError, SinceGreen
 from aggregator.state.provenance import LastChange
-
-T = TypeVar("T")
 
 _FIXES = 3  # earlier pull requests in a task
 _INSPECTED = 10  # pull requests whose files are requested
@@ -102,7 +100,7 @@ def add_history(fix: Fix, history: History) -> Steps[Fix]:
     return replace(fix, task=fix.task + "".join(f"\n{each}\n" for each in sections))
 
 
-def _ask_or_none(call: Call[T]) -> Steps[T | None]:
+def _ask_or_none[T](call: Call[T]) -> Steps[T | None]:
     try:
         return (yield from ask(call))
     except Failure:

@@ -87,7 +87,7 @@ class Lesson(NamedTuple):
     right: int  # index of the category
 
     @classmethod
-    def read(cls, example: Example) -> "Lesson":
+    def read(cls, example: Example) -> Lesson:
         text = cut(example.text)
         return cls(words_of(text), match_rule(text), CATEGORIES.index(example.category))
 

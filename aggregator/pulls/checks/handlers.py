@@ -68,7 +68,7 @@ def _list_silenced(text: str) -> list[str]:
         handler = next(each for each in ast.walk(tree) if isinstance(each, ast.ExceptHandler))
         types = ast.unparse(handler.type) if handler.type else "BaseException"
         return re.findall(r"[\w.]+", types) if all(map(_is_silent, handler.body)) else []
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, RecursionError, MemoryError:
         return []
 
 

@@ -77,7 +77,7 @@ class JobRun:
         while self.lines and not self.lines[-1].is_test:
             self.lines.pop()
 
-    def add_tests_of(self, other: "JobRun") -> None:
+    def add_tests_of(self, other: JobRun) -> None:
         """A matrix may give each row a part of the tests. Other versions or options select no other tests."""
         if other._describe_setup() == self._describe_setup():
             known = set(map(self._select, self.lines))

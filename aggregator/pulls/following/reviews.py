@@ -24,6 +24,6 @@ def request_reviews(shared: SharedState, repository: str, listed: Pulls, of_all:
         yield from save_decision(kinds.REVIEWED, repository, value=asked)
         try:
             yield from ask(RequestReview(repository, number))
-        except (NotSent, Rejected):
+        except NotSent, Rejected:
             yield from save_decision(kinds.REVIEWED, repository, value=before)
             raise

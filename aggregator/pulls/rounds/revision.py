@@ -72,7 +72,7 @@ class Branch(NamedTuple):
     undo: tuple[Change, ...]  # the same files as they are in `start`
     others: tuple[str, ...] = ()  # changed paths that are no text files; they stay as they are
 
-    def check_out(self, files: Mapping[str, str]) -> "Branch":
+    def check_out(self, files: Mapping[str, str]) -> Branch:
         """With the line ends that a clone has, as the sandbox does. `files`: those of `start`."""
         convert = Attributes(files).check_out
         changes, undo = (

@@ -69,7 +69,7 @@ def read_fields(line: bytes) -> Fields:
     try:
         fields: dict[str, Any] = json.loads(line)
         return {name: value for name, value in fields.items() if isinstance(value, str)}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return {}
 
 

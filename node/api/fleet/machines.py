@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 class MemberList:
-    def __init__(self, cluster: "Cluster", clock: Clock) -> None:
+    def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._replica, self._network = cluster.replica, cluster.network
         self._sync, self._election = cluster.sync, cluster.election
         self._attendance, self._clock = cluster.attendance, clock
@@ -87,7 +87,7 @@ class MemberList:
         )
 
     def _peer_row(
-        self, peer: str, link: "PeerLink | None", absence: Absence | None = None, listens: str = ""
+        self, peer: str, link: PeerLink | None, absence: Absence | None = None, listens: str = ""
     ) -> PeerRow:
         now = self._clock.now()
         elapsed = self._clock.elapsed()

@@ -18,7 +18,7 @@ STARTING = ("unknown", Reason.NOT_SYNCED.name)  # these end by themselves
 TOO_OLD = Reason.OTHER_PROTOCOL.name
 
 
-def find_obstacles(cluster: "Cluster", configured: Container[str], elapsed: float) -> list[Obstacle]:
+def find_obstacles(cluster: Cluster, configured: Container[str], elapsed: float) -> list[Obstacle]:
     """A repository has none if it gets its issues, or if no other machine was enabled for it.
 
     `configured`: the repositories of this machine, in lower case.
@@ -52,7 +52,7 @@ def _read_causes(presence: Presence) -> Mapping[str, str]:
     return {name.lower(): cause for name, cause in {**causes, **presence.refused}.items()}
 
 
-def _find_missing(cluster: "Cluster", elapsed: float) -> Iterable[tuple[str, str, str]]:
+def _find_missing(cluster: Cluster, elapsed: float) -> Iterable[tuple[str, str, str]]:
     """Repository, peer id and cause, for the machines that could file and are absent or paused now."""
     seen = cluster.replica.peers.seen
     filers = [filer["peer"] for _, filer in cluster.replica.state.items(kinds.FILER)]

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import trio
@@ -33,8 +33,6 @@ from node.config import Config
 from node.config.live import issue_address, settings_of
 from node.github.access import GitHub
 from node.tasks.perform import draw_nonce, drive
-
-T = TypeVar("T")
 
 LONGEST_PAUSE = 60.0  # seconds between two looks at a claim
 TAKEOVER_AGES = 2.5  # for which a report waits at most
@@ -186,7 +184,7 @@ async def connect(cli: Cli) -> GitHub:
     return access.github
 
 
-def with_run(
+def with_run[T](
     cli: Cli,
     repository: str,
     run_id: int | str,

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 Arguments = dict[str, Any]
 
 
-def define_server(answer_instead: Callable[[str, Arguments, list[str]], str]) -> type["MCPServer"]:
+def define_server(answer_instead: Callable[[str, Arguments, list[str]], str]) -> type[MCPServer]:
     """Raises `ImportError` if the library is missing, which is why the class is not defined on import.
 
     `answer_instead(tool, arguments, unknown)` returns a text if the tool's own answer would mislead without the

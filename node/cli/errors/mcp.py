@@ -9,7 +9,7 @@ import secrets
 from collections.abc import Callable, Iterator
 from functools import partial
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -41,7 +41,6 @@ from node.config import ConfigError
 if TYPE_CHECKING:
     from mcp.server.mcpserver import MCPServer
 
-Tool = TypeVar("Tool", bound=Callable[..., str])
 
 TOOLS = ("search_errors", "show_error", "explain_error", "review_release", "ci_health", "count_machines")
 CHANGING_TOOLS = ("resolve_error", "mute_error")
@@ -63,7 +62,7 @@ def mcp(cli: Cli, allow_changes: bool = False) -> int:
     return DONE
 
 
-def make_server(cli: Cli, may_change: bool) -> "MCPServer":
+def make_server(cli: Cli, may_change: bool) -> MCPServer:
     """Raises `ImportError` if the library is missing."""
     from mcp.types import ToolAnnotations
 
@@ -96,7 +95,7 @@ def _withhold_verdict(tool: str, arguments: dict[str, Any], unknown: list[str]) 
     return ""
 
 
-def _with_filters(tool: Tool) -> Tool:
+def _with_filters[Tool: Callable[..., str]](tool: Tool) -> Tool:
     """Replace `**filters` in the signature and `{filters}` in the docstring, which the MCP library shows to agents."""
     signature = inspect.signature(tool)
     *parameters, _ = signature.parameters.values()

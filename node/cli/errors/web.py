@@ -65,7 +65,7 @@ def web(
     return DONE
 
 
-def _make_agent_server(cli: Cli, may_change: bool) -> "MCPServer":
+def _make_agent_server(cli: Cli, may_change: bool) -> MCPServer:
     from node.cli.errors.mcp import make_server  # A page without agents does not pay for this import.
 
     return make_server(cli, may_change)

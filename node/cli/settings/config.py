@@ -261,7 +261,7 @@ def enable_ci(cli: Cli, issues: Answer | None) -> Answer:
         return issues
     try:
         answer = change_fleet(cli, "ci.enabled", "true")
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         warning = "only this machine has the setting. For the fleet, run this again while the node runs"
         answer = change(cli, {"ci.enabled": True}, [warning] if is_in_fleet(cli) else [])
     lines = [each.as_text() for each in (issues, answer) if each]
@@ -279,7 +279,7 @@ def has_token(cli: Cli) -> bool:
     """False only if the running node has none. A node that starts later may have another environment."""
     try:
         return cli.node.status().github_token.present
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         return True
 
 
@@ -421,7 +421,7 @@ def other_file(cli: Cli, path: Path) -> str:
     """The file that the running node reads. Empty if that is `path`, or if no node answers."""
     try:
         files = cli.node.status().config_files
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         return ""
     for each in files:
         if os.path.realpath(each) == os.path.realpath(path):

@@ -17,7 +17,7 @@ def read_fleet(cli: Cli) -> dict[str, FleetSetting] | None:
     """The fleet's settings by key; None if the node does not answer."""
     try:
         return {each.key: each for each in cli.node.settings() if each.key in SHARED}
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         return None
 
 
@@ -64,7 +64,7 @@ def offer_repository(cli: Cli, repository: str) -> str:
     """Give the fleet this repository if it has none. Returns the fleet's repository, if the node can tell."""
     try:
         settings = cli.node.change_setting(SettingChange(REPOSITORY, repository, offer=True))
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         if is_in_fleet(cli):
             become_owner(cli.places.directory)
             (cli.places.directory / OFFER_FILE).touch(0o600)

@@ -34,7 +34,7 @@ def stop_watching(cli: Cli) -> Answer:
     own = change(cli, {"ci.enabled": False}) if cli.loaded.config.ci.enabled else None
     try:
         shared = change_fleet(cli, "ci.enabled", "false")
-    except (Unreachable, Refused):
+    except Unreachable, Refused:
         return change(cli, {"ci.enabled": False}, [FLEET_UNCHANGED] if is_in_fleet(cli) else [])
     return own if own and own.code else shared
 

@@ -46,7 +46,7 @@ async def copy_address_book(multiaddr: str, psk: str, key: bytes, directory: Pat
     try:
         answer = await ask_address(multiaddr, psk, key, ASK_SECONDS, discovery.PROTOCOL, question)
         peers = msgspec.json.decode(answer, type=discovery.Addresses).peers
-    except (NetworkError, msgspec.DecodeError):
+    except NetworkError, msgspec.DecodeError:
         return
     book, remote = (
         AddressBook(directory / BOOK_NAME, peer_id_of(key_pair(key))),

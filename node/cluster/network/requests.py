@@ -136,7 +136,7 @@ class Answers:
         try:
             with trio.fail_after(IDLE_SECONDS):
                 _, question = await read_frame(stream, most)
-        except (StreamError, EOFError, trio.TooSlowError):
+        except StreamError, EOFError, trio.TooSlowError:
             return False
 
         async def handle_in_turn(peer_id: str, question: bytes) -> bytes:

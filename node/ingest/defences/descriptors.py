@@ -2,14 +2,11 @@
 
 import signal
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 ALARMS = 0.0005  # seconds between two
 
 
-def call_with_alarms(call: Callable[[], T], after: float = 0.0) -> T:
+def call_with_alarms[T](call: Callable[[], T], after: float = 0.0) -> T:
     """Call what may close file descriptors that a client passed. From `after` seconds on, no such close takes long.
 
     Closing a TCP socket with SO_LINGER waits for as long as the client wants, but a signal ends the wait. So this sends

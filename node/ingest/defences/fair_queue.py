@@ -2,12 +2,9 @@
 
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class FairQueue(Generic[T]):
+class FairQueue[T]:
     """A queue in which accounts take turns, so an account with a thousand entries delays another account by one entry.
 
     The entries of one account stay in order. An entry that already waits is not added again.

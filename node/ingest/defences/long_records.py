@@ -1,14 +1,11 @@
 """A crafted record can take long to sign. So a long one is signed in steps, between the turns of other users."""
 
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
 
 from aggregator.base.steps import Slowly
 from aggregator.records.record import BadRecord
 from node.clock import Slice
 from node.ingest.messages import Sent
-
-T = TypeVar("T")
 
 SHORT_BYTES = 1024  # of further messages and a stack trace
 SHORT_MESSAGE_CHARS = 1024
@@ -24,7 +21,7 @@ def is_long(sent: Sent, frame: memoryview) -> bool:
     )
 
 
-class Unfinished(Generic[T]):
+class Unfinished[T]:
     """Records that are partly signed."""
 
     def __init__(self) -> None:

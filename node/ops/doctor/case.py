@@ -72,7 +72,7 @@ class Case:
     user: int  # that the node runs as
     token: str = ""  # its kind and source; empty: there is none
     token_trouble: str = ""  # why the token cannot be used
-    github: "GitHub | None" = None  # None: there is no token, or GitHub is not to be asked
+    github: GitHub | None = None  # None: there is no token, or GitHub is not to be asked
     node: NodeFacts | None = None  # None: no node runs here
 
     @property
@@ -86,7 +86,7 @@ class Case:
 
 
 def make_case(
-    access: "GitHubAccess", places: Places, offline: bool, node: NodeFacts | None = None
+    access: GitHubAccess, places: Places, offline: bool, node: NodeFacts | None = None
 ) -> Case:
     """`offline`: do not ask GitHub. `node`: None if none runs here."""
     token = access.token

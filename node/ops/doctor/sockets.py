@@ -166,7 +166,7 @@ def explain_denied(path: Path, runtime: str | None) -> tuple[str, str]:
     reason = f"{user} may not write to this socket"
     try:
         group = grp.getgrgid(path.stat().st_gid).gr_name
-    except (OSError, KeyError):
+    except OSError, KeyError:
         group = ""
     if group not in ("", "root") and str(path) == SYSTEM_SOCKET:
         return reason, f"as root: usermod -aG {group} {user}; then log in again"

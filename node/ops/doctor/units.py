@@ -71,5 +71,5 @@ def _show_unit(name: str, scope: str = "") -> list[bytes] | None:
     command = f"systemctl{scope} show --property=LoadState,ActiveState {name}".split()
     try:
         return subprocess.run(command, capture_output=True, timeout=SECONDS, check=True).stdout.split()  # noqa: S603
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None

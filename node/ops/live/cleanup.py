@@ -7,7 +7,6 @@ A ref stays in the repository if GitHub carries out an unanswered request more t
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeVar
 
 import trio
 
@@ -16,8 +15,6 @@ from aggregator.github.calls import EditIssue, ListNewer
 from aggregator.github.failures import Failure
 from node.ops.live.scratch import DUPLICATE, ISSUE, Mismatch, Scratch, Step
 from node.ops.live.steps import CONTENTS, ISSUES
-
-T = TypeVar("T")
 
 LONGEST_LIMIT = 60.0  # seconds of a rate limit that are waited out
 
@@ -68,7 +65,7 @@ async def find_lost_issue(scratch: Scratch) -> int:
     raise Mismatch("GitHub does not list it, so it was probably not created", remedy="")
 
 
-async def retry(scratch: Scratch, request: Callable[[], Awaitable[T]]) -> T:
+async def retry[T](scratch: Scratch, request: Callable[[], Awaitable[T]]) -> T:
     for pause in scratch.pauses[1:]:
         try:
             return await request()

@@ -6,7 +6,7 @@ issue marker, and no error has the claim's name. The branch is not among those o
 
 from collections.abc import Awaitable, Callable, Generator
 from contextlib import contextmanager
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import trio
 
@@ -15,8 +15,6 @@ from aggregator.github.calls import OWN_BRANCHES, Call, Head
 from aggregator.github.claims import Claim, ref
 from aggregator.github.failures import Failure, Rejected, Unsure
 from node.github.access import GitHub
-
-T = TypeVar("T")
 
 LABEL = "error-aggregator-check"
 ISSUE, DUPLICATE = "issue", "duplicate"  # `Scratch.written` has these names for the two issues.
@@ -91,7 +89,7 @@ class Scratch:
                 self.written.remove(thing)
             raise
 
-    async def wait_shown(self, what: str, call: Call[T], shows: Callable[[T], object]) -> str:
+    async def wait_shown[T](self, what: str, call: Call[T], shows: Callable[[T], object]) -> str:
         """Repeat a read until it `shows` a write, or raise `Mismatch`. Returns a note if the read lagged."""
         began = trio.current_time()
         for pause in self.pauses:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from math import inf
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 import trio
@@ -52,8 +52,6 @@ from node.sandbox import SandboxError
 from node.sandbox.check import read_contents
 from node.sandbox.connection import is_safe, is_too_large
 from node.tasks.perform import draw_nonce, drive
-
-T = TypeVar("T")
 
 NO_MODEL = f"{NO_FIXER}, and the repository variable `ERROR_AGGREGATOR_MODEL` names no coding agent"
 ADD_KEY = "set the repository secret `ANTHROPIC_API_KEY` or `OPENAI_API_KEY`"
@@ -226,7 +224,7 @@ async def handle_refusal(github: GitHub, plan: Plan, refusal: Rejected, has_bran
     return f"{why}. Turn on {ALLOW_PULLS} in Settings > Actions > General, and re-run the job `propose`"
 
 
-def run_job(cli: Cli, plan: Plan, work: Callable[[Fixing], Awaitable[T]]) -> T:
+def run_job[T](cli: Cli, plan: Plan, work: Callable[[Fixing], Awaitable[T]]) -> T:
     try:
         with open_fixing(cli, plan.repository) as fixing:
             return trio.run(work, fixing)
@@ -240,7 +238,7 @@ def require_variable(cli: Cli, name: str) -> str:
     raise Usage(f"{name} is not set. Outside of GitHub Actions, use `aggregator pulls try --run RUN`")
 
 
-def decode_option(option: str, data: str | bytes, kind: type[T]) -> T:
+def decode_option[T](option: str, data: str | bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(data, type=kind)
     except UNREADABLE:

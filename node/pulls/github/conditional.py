@@ -1,20 +1,17 @@
 """Conditional requests about pull requests. An unchanged answer does not count against the rate limit."""
 
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 from urllib.parse import urlencode
 
 from node.github.client import PER_PAGE
 from node.github.issues import ListPart, read_page
 from node.github.repository import Session
 
-T = TypeVar("T")
-
 MOST_PAGES = 10
 REMEMBERED = 1_000  # pages; an open pull request needs about eight
 
 
-async def poll_page(
+async def poll_page[T](
     session: Session,
     url: str,
     query: Mapping[str, str],
@@ -37,7 +34,7 @@ async def poll_page(
     return page
 
 
-async def poll_list(
+async def poll_list[T](
     session: Session,
     url: str,
     query: Mapping[str, str],

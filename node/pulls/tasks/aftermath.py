@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from typing import TypeVar
 
 import structlog
 
@@ -29,8 +28,6 @@ from node.config.live import watched_by
 from node.context import Context
 from node.tasks.issues import IssueService
 from node.tasks.perform import draw_nonce
-
-T = TypeVar("T")
 
 OUTCOMES = 5  # for each repository and run
 
@@ -106,7 +103,7 @@ class MergeFollower:
             log.warning("cannot use ci.patterns", reason=str(error))
             return Analyzer(since=since)
 
-    async def _run(self, steps: Steps[T]) -> T:
+    async def _run[T](self, steps: Steps[T]) -> T:
         if (github := self._issues.github.github) is None:
             raise NotSent(Reason.NO_TOKEN)
         return await self._issues.performer.run(github, steps)

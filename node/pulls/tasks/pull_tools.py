@@ -3,7 +3,7 @@
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import structlog
 import trio
@@ -32,7 +32,6 @@ from node.tasks.perform import draw_nonce, drive
 if TYPE_CHECKING:
     from node.github.access import GitHub
 
-T = TypeVar("T")
 
 COPILOT_NEWS = {"green": Reason.PULL_READY, "red": Reason.PULL_FAILED}  # by its checks
 
@@ -67,13 +66,13 @@ class PullTools:
         return self.issues.filing_settings
 
     @property
-    def github(self) -> "GitHub":
+    def github(self) -> GitHub:
         github = self.issues.github.github
         if github is None:
             raise NotSent(Reason.NO_TOKEN)
         return github
 
-    async def drive(self, steps: Steps[T]) -> T:
+    async def drive[T](self, steps: Steps[T]) -> T:
         return await drive(steps, self.perform)
 
     async def perform(self, call: Call[Any]) -> Any:

@@ -92,7 +92,7 @@ class Copy:
         if self.root.exists():  # a check has left read-only folders, and the next copy may need the name
             self.root.rename(tempfile.mkdtemp(dir=self.root.parent))
 
-    def renew(self, job: dict[str, Any], changes: list[dict[str, Any]]) -> "Copy":
+    def renew(self, job: dict[str, Any], changes: list[dict[str, Any]]) -> Copy:
         """Replace this copy with one that has other changes, and only the Python packages of this one.
 
         It has the same path, because a virtual environment cannot move.

@@ -137,7 +137,7 @@ class MeasuredNode(DaemonProcess):
             "errors with a sample": self.select("count(DISTINCT signature) FROM samples"),
         }
 
-    def received_from(self, other: "MeasuredNode") -> dict[str, int]:
+    def received_from(self, other: MeasuredNode) -> dict[str, int]:
         """Bytes that the kernel has received on each open TCP connection with the only other node."""
         ours = f"( src {HOST}:{self.port} or dst {HOST}:{other.port} )"
         listing = subprocess.check_output(["ss", "-tinH", ours], text=True)

@@ -65,5 +65,5 @@ for page in (
 ):
     try:
         page()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         sentry_sdk.capture_exception()

@@ -49,7 +49,7 @@ class Machine(DaemonProcess):
         assert found is not None
         return found
 
-    def sees(self, other: "Machine") -> dict[str, Any]:
+    def sees(self, other: Machine) -> dict[str, Any]:
         rows: list[dict[str, Any]] = self.do(machines).json
         return {row["peer"]: row for row in rows}.get(other.peer(), {})
 

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.github.graphql.loop import Arguments, Refusal
 
 MAX_PAGE = 100
-T = TypeVar("T")
 
 
 def cursor(place: int) -> str:
@@ -43,7 +42,7 @@ def limits(total: int, arguments: Arguments) -> tuple[int, int]:
     return start, min(end, start + MAX_PAGE)
 
 
-def connection(found: Sequence[T], arguments: Arguments, view: Callable[[T], Any]) -> dict[str, Any]:
+def connection[T](found: Sequence[T], arguments: Arguments, view: Callable[[T], Any]) -> dict[str, Any]:
     start, end = limits(len(found), arguments)
     nodes = [view(item) for item in found[start:end]]
     edges = [{"cursor": cursor(start + offset), "node": node} for offset, node in enumerate(nodes)]

@@ -42,7 +42,7 @@ def parts(identifier: str) -> tuple[str, list[str]]:
         return prefix, [encoded]
     try:
         text = base64.urlsafe_b64decode(encoded + "=" * (-len(encoded) % 4)).decode()
-    except (binascii.Error, UnicodeDecodeError, ValueError):
+    except binascii.Error, UnicodeDecodeError, ValueError:
         return "", []
     return prefix, text.split(":", 1)
 

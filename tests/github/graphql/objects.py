@@ -4,7 +4,7 @@ asked for."""
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.github.acts import pulls as acts
 from tests.github.acts.assignees import assignable
@@ -21,7 +21,6 @@ from tests.github.view import pull as pull_view
 from tests.github.view.checks import failing
 from tests.github.wire.call import Call
 
-T = TypeVar("T")
 PERMISSIONS = {
     "read": "READ",
     "triage": "TRIAGE",
@@ -70,7 +69,7 @@ def edits(call: Call, editors: Sequence[User]) -> Lazy:
     return listed(editors[::-1], lambda each: {"editor": actor(call, each)})
 
 
-def listed(found: Sequence[T], view: Callable[[T], Any]) -> Lazy:
+def listed[T](found: Sequence[T], view: Callable[[T], Any]) -> Lazy:
     """A connection over what is known already."""
 
     def value(_info: Any, **arguments: Any) -> Any:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.github.model.repositories import Repository
 from tests.github.model.tokens import Token
@@ -15,8 +15,6 @@ from tests.github.wire.answer import OLD_VERSION, Answer
 from tests.github.wire.links import Links
 from tests.github.wire.pages import Page, headers_and_items, link_header, page_of, wrapped
 from tests.github.wire.problem import Problem, not_found, unauthenticated
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -94,12 +92,12 @@ class Call:
                 raise Problem(404, "Not Found")
             self.need("write", "workflows")
 
-    def many(self, found: Sequence[T], view: Callable[[T], Any]) -> Answer:
+    def many[T](self, found: Sequence[T], view: Callable[[T], Any]) -> Answer:
         """One page of a list, each item through `view(item)`."""
         headers, items = headers_and_items(self.links.api + self.path, self.query, found)
         return Answer(200, [view(item) for item in items], headers)
 
-    def counted(
+    def counted[T](
         self, name: str, found: Sequence[T], view: Callable[[T], Any], total: int | None = None
     ) -> Answer:
         """One page of a list in the {total_count, name} wrapping."""

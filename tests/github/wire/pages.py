@@ -6,12 +6,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlencode
 
 DEFAULT_SIZE = 30
 MAX_SIZE = 100
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -19,7 +18,7 @@ class Page:
     number: int  # from 1
     size: int
 
-    def cut(self, found: Sequence[T]) -> list[T]:
+    def cut[T](self, found: Sequence[T]) -> list[T]:
         start = (self.number - 1) * self.size
         return list(found[start : start + self.size])
 
@@ -53,7 +52,7 @@ def link_header(url: str, query: Mapping[str, str], page: Page, total: int) -> d
     return {"Link": ", ".join(links)} if links else {}
 
 
-def headers_and_items(
+def headers_and_items[T](
     url: str, query: Mapping[str, str], found: Sequence[T]
 ) -> tuple[dict[str, str], list[T]]:
     page = page_of(query)

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, closing
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 import msgspec
@@ -35,8 +35,6 @@ from node.ingest.sockets import bind
 from tests.integration.view import NOW, ON, RECORD, REPOSITORY, WINDOW, FakeView, examine, some_view
 from tests.unit.factories import BOB, name, tally
 
-T = TypeVar("T")
-
 
 @asynccontextmanager
 async def serving(view: FakeView, path: Path) -> AsyncGenerator[Client]:
@@ -47,7 +45,7 @@ async def serving(view: FakeView, path: Path) -> AsyncGenerator[Client]:
             nursery.cancel_scope.cancel()
 
 
-async def ask(question: Callable[..., T], *arguments: Any) -> T:
+async def ask[T](question: Callable[..., T], *arguments: Any) -> T:
     return await trio.to_thread.run_sync(question, *arguments)
 
 

@@ -41,7 +41,9 @@ def application(environ, start_response):
 def serve(folder, *options):
     (folder / "shop.py").write_text(APP)
     common = "--http-socket web.sock --module shop --master --processes 2"
-    return Server(folder, sys.executable, "-c", "import pyuwsgi; pyuwsgi.run()", *common.split(), *options)
+    return Server(
+        folder, sys.executable, "-c", "import pyuwsgi; pyuwsgi.run()", *common.split(), *options
+    )
 
 
 def read_unlocked_spool(folder):

@@ -172,7 +172,7 @@ def numbered_body(body: bytes, seq: int) -> bytes:
     """Add a number to `body` if it is a map."""
     try:
         return msgspec.msgpack.encode({"seq": seq, **msgspec.msgpack.decode(body)})
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, TypeError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError, TypeError:
         return body
 
 

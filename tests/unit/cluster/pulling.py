@@ -47,7 +47,7 @@ class Side:
         pages: Iterable[Page] = (),
         facts: Iterable[tuple[FactKey, Fact]] = (),
         decisions: Iterable[Decision] = (),
-    ) -> "Side":
+    ) -> Side:
         contents = [(each, read_body(each.body)) for each in pages]
         self._commit(Validated(contents, list(facts), list(decisions)))
         return self
@@ -60,7 +60,7 @@ class Side:
             self.state.put_decision(decision)
         self.replica.on_commit(validated._replace(pages=kept))
 
-    def pull_from(self, other: "Side", now: float) -> Round:
+    def pull_from(self, other: Side, now: float) -> Round:
         """Run one round with encoded messages."""
         done, given = Round(False, [], [], []), None
         with closing(self.follower.follow(now, 0.0)) as steps:

@@ -53,7 +53,7 @@ def test_no_byte_of_a_chain_can_be_changed(place: int, change: int) -> None:
     data[place] ^= change
     try:
         changed = msgspec.msgpack.decode(bytes(data), type=Member)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return
     assert check_member(changed, FLEET.public, verify_key, verify) is not None
 

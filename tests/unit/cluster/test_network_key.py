@@ -25,7 +25,7 @@ def test_no_byte_of_a_key_can_be_changed(place: int, change: int) -> None:
     data[place] ^= change
     try:
         changed = msgspec.msgpack.decode(bytes(data), type=NetworkKey)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return
     assert not changed.is_genuine(FLEET.public, verify_key)
 

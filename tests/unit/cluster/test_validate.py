@@ -60,7 +60,7 @@ def test_no_altered_byte_is_accepted(place: int, value: int) -> None:
     data[place % len(data)] = value
     try:
         altered = msgspec.msgpack.decode(bytes(data), type=Page)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return
     assert altered == GOOD or isinstance(validate(altered), Refusal)
 

@@ -57,7 +57,7 @@ def test_nodes_that_propose_at_the_same_time_make_one_pull_request() -> None:
             steps = draw.choice(running)
             try:
                 next(steps)
-            except (StopIteration, Failure):
+            except StopIteration, Failure:
                 running.remove(steps)
         numbers = {desk.settle_pull().number for desk in desks}
         assert numbers == set(github.pulls)

@@ -134,7 +134,7 @@ def read_packages(path: str, text: str) -> Iterator[Dependency]:
             yield from (each for _, each in read_extras(name, text))
         elif name.endswith((".txt", ".in")):
             yield from read_dependencies("requirements", text.replace("\\", ""))
-    except (Unreadable, KeyError):
+    except Unreadable, KeyError:
         return
 
 

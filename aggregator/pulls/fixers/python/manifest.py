@@ -144,7 +144,7 @@ def _parse_edits(
     for candidate in candidates:
         try:
             now, now_rest = _READ[kind](candidate.removeprefix(BOM))
-        except (Unreadable, KeyError):
+        except Unreadable, KeyError:
             continue
         if now_rest == rest:
             yield candidate, now

@@ -20,7 +20,7 @@ ALICE, BOB = id_of("alice"), id_of("bob")
 class FakeConnection:
     is_closed = False
 
-    def __init__(self, stack: "FakeStack", peer_id: str) -> None:
+    def __init__(self, stack: FakeStack, peer_id: str) -> None:
         self.muxed_conn = SimpleNamespace(peer_id=peer_id)
         self._stack = stack
 

@@ -35,8 +35,9 @@ def test_functions_have_their_qualified_names():
             if len(inline) <= 1 and not function.co_qualname.startswith("<"):
                 count += 1
                 # Python 3.14 and 3.15 qualify the hidden function of annotations differently, and a traceback does
-                # not name its version. So that function keeps its plain name.
-                expected = "__annotate__" if function.co_name == "__annotate__" else function.co_qualname
+                # not name its version. So that function keeps its plain name, like the one of a type parameter's bound.
+                is_hidden = function.co_name == "__annotate__" or function.co_varnames == (".format",)
+                expected = function.co_name if is_hidden else function.co_qualname
                 assert qualify(source, last, function.co_name) == expected, f"{path}:{last}"
     assert count > 500
 

@@ -1,7 +1,7 @@
 """Follows the awaits of a task of asyncio or trio, and continues in the tasks that it waits for.
 
-A block around a whole asyncio loop, such as `loop.run_forever()`, also lists the other tasks of that loop. With
-uvloop, this list needs Python 3.13 or earlier.
+A block around a whole asyncio loop, such as `loop.run_forever()`, also lists the other tasks of that loop. That
+does not work with uvloop, which has no frame and does not reveal its thread.
 """
 
 from __future__ import annotations
@@ -137,9 +137,4 @@ def list_loop_tasks(thread_frames: list[FrameType]) -> list[Any]:
     for frame in thread_frames:
         if frame.f_code.co_qualname == "BaseEventLoop.run_forever":
             return list(module.all_tasks(frame.f_locals["self"]))[:MAX_LOOP_TASKS]
-    # uvloop has no frame and does not reveal its thread, so the tasks of all its loops are listed.
-    # From Python 3.14 on, this weak set no longer has them.
-    registry = getattr(module, "_all_tasks", None) or getattr(module, "_scheduled_tasks", None)
-    tasks = [reference() for reference in registry.data.copy()] if registry else []
-    native = [each for each in tasks if each and type(each.get_loop()).__module__ == "uvloop"]
-    return [each for each in native if not has_task_ended(each)][:MAX_LOOP_TASKS]
+    return []

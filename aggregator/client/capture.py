@@ -14,7 +14,6 @@ from types import FunctionType, ModuleType
 
 from aggregator.base import limits
 from aggregator.client.hosts.extensions import find_extension
-from aggregator.client.hosts.variables import read_locals
 from aggregator.client.own_code import FOLDERS, is_installed_own
 from aggregator.client.short_repr import ShortRepr
 from aggregator.output.ray import shorten_message
@@ -153,7 +152,7 @@ def read_variables(frame: FrameType) -> dict[str, str]:
 def _show_variables(frame: FrameType, offset: int) -> dict[str, str]:
     show = ShortRepr(frame, offset, VARIABLE_CHARS)
     variables: dict[str, str] = {}
-    for name, value in list(read_locals(frame).items()):
+    for name, value in list(frame.f_locals.items()):
         if name.startswith("__") or isinstance(value, (ModuleType, FunctionType, type)):
             continue
         if len(variables) == limits.VARIABLES:

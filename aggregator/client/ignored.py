@@ -13,7 +13,6 @@ import sys
 from traceback import walk_stack, walk_tb
 
 from aggregator.client.capture import is_library, members_of
-from aggregator.client.hosts.variables import read_locals
 from aggregator.client.reraise import is_raised_again
 
 TYPE_CHECKING = False
@@ -175,7 +174,7 @@ def _is_incoming(exception: BaseException) -> bool:
         if not is_library(frame.f_code.co_filename):  # The program has used a connection directly.
             return any(map(_has_lost_caller, frames[:OUTER_FRAMES]))
         if module.startswith("websockets."):  # Both ends run the same code, but on different classes.
-            module = type(read_locals(frame).get("self")).__module__.replace("builtins", module)
+            module = type(frame.f_locals.get("self")).__module__.replace("builtins", module)
         if module.startswith(SERVERS):
             return True
         if module == "aiohttp.streams" and exception.args == (
@@ -191,13 +190,13 @@ def _has_lost_caller(frame: FrameType) -> bool:
     """Whether the frame serves a caller of `socketserver` or `asyncio.start_server` whose connection is broken."""
     if frame.f_code.co_name == "finish_request" and frame.f_globals.get("__name__") == "socketserver":
         try:
-            read_locals(frame)["request"].getpeername()
+            frame.f_locals["request"].getpeername()
         except OSError:
             return True
     writer: Any = getattr(sys.modules.get("asyncio.streams"), "StreamWriter", None)
     with contextlib.suppress(AttributeError, KeyError):
         arguments = frame.f_code.co_varnames[: frame.f_code.co_argcount] if writer else ()
-        for value in (read_locals(frame)[name] for name in arguments):
+        for value in (frame.f_locals[name] for name in arguments):
             if type(value) is writer and value._protocol._client_connected_cb and value.is_closing():
                 return True
     return False

@@ -28,7 +28,6 @@ from weakref import WeakValueDictionary
 
 from aggregator.client.capture import VARIABLE_CHARS, follow_chain
 from aggregator.client.hosts.coroutines import is_coroutine_function
-from aggregator.client.hosts.variables import read_locals, store_in_frame
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -260,7 +259,7 @@ def _search(
         if not role:
             continue
         if role is WHOLE:
-            return _prefer_scope(store_in_frame(frame, KEY, Log), inherited)
+            return _prefer_scope(_keep_log_in_frame(frame), inherited)
         if role is PART:
             outermost = frame
         elif role is FORWARDER:
@@ -270,7 +269,7 @@ def _search(
             callers = list(frames)
             interrupted = _search(iter(callers), inherited)
             return _find_log_of_task([frame, *callers]) or (Log() if interrupted else None)
-        elif log := getattr(read_locals(frame).get("self"), KEY, None):
+        elif log := getattr(frame.f_locals.get("self"), KEY, None):
             return _prefer_scope(log, inherited)
     if inherited or outermost is None:
         return inherited
@@ -278,10 +277,16 @@ def _search(
 
 
 def _find_log_of_application(frame: FrameType) -> Log | None:
-    scope: Any = read_locals(frame).get("scope", {}) if "scope" in frame.f_code.co_varnames else {}
+    scope: Any = frame.f_locals.get("scope", {}) if "scope" in frame.f_code.co_varnames else {}
     if scope.get("type") == "lifespan":  # the start and end of the program
         return None
-    return scope.get(KEY) or store_in_frame(frame, KEY, Log)
+    return scope.get(KEY) or _keep_log_in_frame(frame)
+
+
+def _keep_log_in_frame(frame: FrameType) -> Log:
+    """Return the log that `frame` stores, and create it on the first call. It is freed with the frame."""
+    variables = frame.f_locals
+    return variables.get(KEY) or variables.setdefault(KEY, Log())
 
 
 def _prefer_scope(log: Log, inherited: Log | None) -> Log:
@@ -328,7 +333,7 @@ def _find_log_of_task(frames: list[FrameType]) -> Log | None:
     if not handlers:
         return None
     about = handlers[0].f_locals["context"]
-    # Python 3.11 has no `get_context()`
+    # A plain future has no `get_context()`.
     parts = gc.get_referents(about.get("future"), about.get("task"), about.get("handle"))
     return next((part.get(_of_task) for part in parts if isinstance(part, Context)), None)
 

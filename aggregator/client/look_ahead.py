@@ -35,14 +35,14 @@ def shows_exception_next(frame: FrameType) -> bool:
 
 @functools.lru_cache(maxsize=256)
 def _shows_exception_after(code: CodeType, offset: int) -> bool:
-    instructions = _disassemble(code)
+    instructions = list(get_instructions(code))
     return bool(_follow_paths(instructions, offset, set(_find_showing(instructions))))
 
 
 @functools.lru_cache(maxsize=256)
 def ends_handling(code: CodeType, offset: int) -> bool:
     """Whether the `except` block around this offset ends without a `raise`."""
-    instructions = _disassemble(code)
+    instructions = list(get_instructions(code))
     ends = {each.offset for each in instructions if each.opname == "POP_EXCEPT"}
     return bool(_follow_paths(instructions, offset, ends))
 
@@ -50,14 +50,14 @@ def ends_handling(code: CodeType, offset: int) -> bool:
 @functools.lru_cache(maxsize=256)
 def list_raises_after(code: CodeType, offset: int) -> frozenset[int]:
     """If the `except` block around this offset always goes on to a `raise`, return the lines of these statements."""
-    instructions = _disassemble(code)
+    instructions = list(get_instructions(code))
     return _list_raises(instructions, [offset])
 
 
 @functools.lru_cache(maxsize=256)
 def list_unconditional_raises(code: CodeType) -> frozenset[int]:
     """Return the lines of the `raise` statements in those `except` blocks that always end with one."""
-    instructions = _disassemble(code)
+    instructions = list(get_instructions(code))
     starts: list[int] = []
     for before, each in pairwise(instructions):
         if each.opname == "PUSH_EXC_INFO":
@@ -74,7 +74,7 @@ def catches_everything(code: CodeType, offset: int) -> bool:
 
     The last clause before the offset may be another one, because the block may contain a `try` statement of its own.
     """
-    instructions = _disassemble(code)
+    instructions = list(get_instructions(code))
     call = max((each.offset for each in instructions if each.offset <= offset), default=0)
     return any(
         call in _find_ends(instructions, start, {call}) for start in _find_catch_alls(instructions)
@@ -103,13 +103,6 @@ def _list_raises(instructions: list[Instruction], starts: list[int]) -> frozense
         if each.opname == "RAISE_VARARGS" and not (each.arg == 2 and before.argrepr == "None")
     }
     return frozenset(lines[end] for start in starts for end in _follow_paths(instructions, start, lines))
-
-
-def _disassemble(code: CodeType) -> list[Instruction]:
-    return [  # In Python 3.11, `dis` does not look up the keywords of a call.
-        each._replace(argval=code.co_consts[each.arg or 0]) if each.opname == "KW_NAMES" else each
-        for each in get_instructions(code)
-    ]
 
 
 def _follow_paths(instructions: list[Instruction], start: int, goals: Container[int]) -> set[int]:
@@ -154,7 +147,7 @@ def _find_showing(instructions: list[Instruction]) -> Iterator[int]:
     is_clause = False
     for before, each in pairwise(instructions):
         if each.opname.startswith("STORE_"):
-            variable, *loaded = _list_names(each)  # From Python 3.13 on, it may also load a variable.
+            variable, *loaded = _list_names(each)  # It may also load a variable.
             if is_clause:
                 exceptions.add(variable)
             elif names & tracebacks:
@@ -196,7 +189,7 @@ def _list_names(instruction: Instruction) -> list[str]:
     """The variables that it names, an attribute as `.name`, or the keywords of a call as `name=`."""
     kind, value = instruction.opname, instruction.argval
     names: list[object] = list(value) if isinstance(value, tuple) else [value]  # pyright: ignore[reportUnknownArgumentType]
-    if kind in ("KW_NAMES", "LOAD_CONST"):
+    if kind == "LOAD_CONST":
         return [f"{name}=" for name in names] if isinstance(value, tuple) else []
     if kind.endswith(("_ATTR", "_METHOD")):
         return [f".{value}"]

@@ -9,8 +9,6 @@ from __future__ import annotations
 import contextlib
 import sys
 
-from aggregator.client.hosts.variables import read_locals
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -66,7 +64,7 @@ def _requests(exception: BaseException) -> Iterator[Any]:
     for frame in _frames(exception):
         names = frame.f_code.co_varnames
         if "scope" in names or "environ" in names or "request" in names:
-            values = read_locals(frame)
+            values = frame.f_locals
             if "scope" in values and hasattr(values.get("self"), "path_format"):
                 yield {**values["scope"], "route": values["self"]}  # `Route.handle` of Starlette
             yield from (values.get(name) for name in ("request", "environ", "scope"))

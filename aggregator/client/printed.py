@@ -48,7 +48,7 @@ def find_printed(summary: TracebackException, file: object, caller: FrameType) -
     handled = sys.exc_info()[1]
     exception = handled if str(handled) == str(summary) else None
     while name_package(caller) == "traceback":
-        if caller.f_code.co_name == "_print_exception_bltin":  # Python's own hooks, from 3.13 on
+        if caller.f_code.co_name == "_print_exception_bltin":  # Python's own hooks
             return None
         if caller.f_code.co_name == "print_exception":
             exception = caller.f_locals.get("value")

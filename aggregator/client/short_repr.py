@@ -7,8 +7,6 @@ import reprlib
 from dis import get_instructions
 from itertools import islice
 
-from aggregator.client.hosts.variables import read_locals
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import CodeType, FrameType
@@ -30,7 +28,7 @@ class ShortRepr(reprlib.Repr):
     def _find_operands(self) -> list[object]:
         """The constants of the line and the values of its variables: `order["tax"][country]` uses two keys."""
         constants, names = _read_line(self._frame.f_code, self._offset)
-        local, other = read_locals(self._frame), self._frame.f_globals
+        local, other = self._frame.f_locals, self._frame.f_globals
         values = [*constants, *(local.get(name, other.get(name)) for name in names)]
         return list(dict.fromkeys(each for each in values if type(each) in _KEY_TYPES))
 
@@ -62,6 +60,6 @@ def _read_line(code: CodeType, offset: int) -> tuple[list[object], list[str]]:
         if each.opname in ("LOAD_CONST", "LOAD_SMALL_INT"):
             constants.append(each.argval)
         elif each.opname.startswith(("LOAD_FAST", "LOAD_DEREF", "LOAD_NAME", "LOAD_GLOBAL")):
-            # Since Python 3.13, one instruction may load two variables.
+            # One instruction may load two variables.
             names += [each.argval] if isinstance(each.argval, str) else each.argval
     return constants, names

@@ -6,12 +6,11 @@ If one task blocks the event loop, the hangs of all other tasks are named after 
 from __future__ import annotations
 
 import contextlib
-import gc
 import sys
 import threading
 from _thread import get_ident
 from collections import namedtuple
-from operator import call
+from functools import cached_property
 from types import FrameType
 
 from aggregator.client.awaits import continue_in_tasks, has_task_ended, list_loop_tasks, read_task
@@ -69,30 +68,22 @@ def find_blocking_task(common: Look) -> list[FrameType]:
 class Threads:
     """The threads of this process during one tick. Their stacks are read only if somebody asks."""
 
-    # In Python 3.11, `cached_property` holds a lock, which a forked child would inherit.
-    _cached_stacks: dict[int, list[FrameType]] | None = None
-    _cached_prompt: bool | None = None
-
-    @property
+    @cached_property
     def _stacks(self) -> dict[int, list[FrameType]]:
-        if self._cached_stacks is None:
-            innermost = _read_current_frames()
-            # Our own frame would form a reference cycle, which would keep the program's frames alive.
-            innermost.pop(get_ident(), None)
-            self._cached_stacks = {thread: _walk(frame) for thread, frame in innermost.items()}
-        return self._cached_stacks
+        innermost = sys._current_frames()  # pyright: ignore[reportPrivateUsage]
+        # Our own frame would form a reference cycle, which would keep the program's frames alive.
+        innermost.pop(get_ident(), None)
+        return {thread: _walk(frame) for thread, frame in innermost.items()}
 
-    @property
+    @cached_property
     def has_debugger_prompt(self) -> bool:
         """Whether any thread waits in a debugger. The other threads may be waiting for that one."""
         if sys.modules.keys().isdisjoint(_DEBUGGERS):
             return False
-        if self._cached_prompt is None:
-            frames = (frame for stack in self._stacks.values() for frame in stack)
-            self._cached_prompt = any(
-                each.f_code.co_name in _PROMPTS and name_package(each) in _DEBUGGERS for each in frames
-            )
-        return self._cached_prompt
+        frames = (frame for stack in self._stacks.values() for frame in stack)
+        return any(
+            each.f_code.co_name in _PROMPTS and name_package(each) in _DEBUGGERS for each in frames
+        )
 
     def has_ended(self, owner: Owner) -> bool:
         """Whether the owner has ended without leaving its block, as it does if it abandons a generator."""
@@ -148,20 +139,6 @@ def _read_if_possible(task: Any, thread_frames: list[FrameType]) -> list[FrameTy
         return read_task(task, thread_frames) or []
     except Exception:  # A task may run any object of the program.
         return []
-
-
-def _read_current_frames() -> dict[int, FrameType]:
-    """In Python 3.11, a garbage collection within `_current_frames` can deadlock (CPython issue 106883)."""
-    read = sys._current_frames  # pyright: ignore[reportPrivateUsage]
-    if sys.version_info >= (3, 12) or not gc.isenabled():
-        return read()
-    steps: tuple[Any, ...] = gc.disable, read, gc.enable
-    try:
-        # No bytecode runs between these calls, so no thread can fork a child whose collector stays disabled.
-        results: list[Any] = list(map(call, steps))
-        return results[1]
-    finally:
-        gc.enable()
 
 
 def _find_thread(thread_id: int) -> threading.Thread | None:

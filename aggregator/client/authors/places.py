@@ -7,7 +7,6 @@ from itertools import islice
 from traceback import walk_stack
 
 from aggregator.client.capture import LOGGERS, name_package
-from aggregator.client.hosts.variables import read_locals
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,13 +35,5 @@ def _is_logger(frame: FrameType) -> bool:
         return True
     if frame.f_code.co_varnames[:1] != ("self",):
         return False
-    return issubclass(_find_class(frame), (logging.Logger, logging.LoggerAdapter))
-
-
-def _find_class(method: FrameType) -> Any:
-    """Return the class of `self`, or the class that defines the method if its variables must not be read."""
-    if variables := read_locals(method):
-        # `isinstance` would wake a lazy object of the program.
-        return type(variables.get("self"))  # pyright: ignore[reportUnknownVariableType]
-    owner = method.f_globals.get(method.f_code.co_qualname.rpartition(".")[0], object)
-    return owner if issubclass(type(owner), type) else object
+    # `isinstance` would wake a lazy object of the program.
+    return issubclass(type(frame.f_locals.get("self")), (logging.Logger, logging.LoggerAdapter))

@@ -6,13 +6,14 @@ node may start or restart at any time. The processes of an account share a file 
 The file is `UID-HASH.run`. It contains the boot id, service, environment and release, each followed by NUL. A process
 that finds the file unlocked sets its modification time, which is the start of the run.
 
-A memory mapping keeps the lock, because daemons close all descriptors (see `mapping`). On an overlay file system, as in
-a container, the mapping refers to the file in the layer below and keeps no lock. There, a descriptor stays open,
-so a daemon in a container without a volume must call `install()` after it has closed all descriptors.
+A memory mapping keeps the lock, because daemons close all descriptors, and forked children inherit the mapping. On an
+overlay file system, as in a container, it refers to the file in the layer below and keeps no lock. There, a descriptor
+stays open, so a daemon in a container without a volume must call `install()` after it has closed all descriptors.
 """
 
 import contextlib
 import fcntl
+import mmap
 import os
 import struct
 import time
@@ -22,7 +23,6 @@ from itertools import islice
 
 from aggregator.base import limits
 from aggregator.client.deployment.announcement import as_text
-from aggregator.client.deployment.mapping import CAN_MAP, map_file, unmap_file
 from aggregator.client.settings import BLANKS, Settings, spool_directory
 from aggregator.client.spool import RUN_SUFFIX, let_node_read, lock_file
 from aggregator.redact import redact_text
@@ -48,7 +48,7 @@ class RunLock:
         """Replace the announcement. If the names are the same, the run continues."""
         path = ""
         with contextlib.suppress(Exception):  # A setting may be any object.
-            if CAN_MAP and settings.on_absent != "drop":
+            if settings.on_absent != "drop":
                 content = _describe_program(settings)
                 name = f"{os.geteuid()}-{crc32(content):08x}{RUN_SUFFIX}"
                 path = os.path.abspath(os.path.join(spool_directory(settings), name))
@@ -72,13 +72,13 @@ class _Mapping:
     """Keeps a file locked through a memory mapping. The caller may close `fd`. Raises `OSError`."""
 
     def __init__(self, fd: int) -> None:
-        self._address = map_file(fd)
+        self._mapping = mmap.mmap(fd, 1, mmap.MAP_PRIVATE, mmap.PROT_READ, trackfd=False)
 
     def is_lost(self) -> bool:
         return False
 
     def release(self) -> None:
-        unmap_file(self._address)
+        self._mapping.close()
 
 
 class _Descriptor:

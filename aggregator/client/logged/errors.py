@@ -29,7 +29,6 @@ from types import TracebackType
 from aggregator.client.authors.follow_ups import FollowUps
 from aggregator.client.authors.places import find_place
 from aggregator.client.capture import find_caller, is_library, name_package, read_message
-from aggregator.client.hosts.variables import read_locals
 from aggregator.client.ignored import is_callers_mistake, is_listed, is_stop
 from aggregator.client.log_call import LogCall
 from aggregator.client.logged.caught import find_caught_bug
@@ -281,7 +280,7 @@ class LoggedErrors:
 
     def _report_traceback(self, lines: list[str]) -> None:
         """Report the traceback of a Dask task. If its exception also ends Dask's client, that is a second error."""
-        result = read_locals(find_caller()).get("result")  # The caller is Dask's worker.
+        result = find_caller().f_locals.get("result")  # The caller is Dask's worker.
         with contextlib.suppress(LookupError, TypeError):
             if result and find_report(result["actual_exception"]):  # the task has logged it
                 return

@@ -163,10 +163,8 @@ def test_program_that_may_not_use_the_spool_announces_nothing(tmp_path, variable
 
 
 @pytest.mark.long
-def test_library_works_silently_without_ctypes_or_a_usable_spool(tmp_path):
-    without_ctypes = run(tmp_path, "import sys\nsys.modules['_ctypes'] = None" + INSTALL)
-    without_spool = run(tmp_path, INSTALL, AGGREGATOR_SPOOL="/dev/null/spool")
-    assert without_ctypes.stderr == without_spool.stderr == ""
+def test_library_works_silently_without_a_usable_spool(tmp_path):
+    assert run(tmp_path, INSTALL, AGGREGATOR_SPOOL="/dev/null/spool").stderr == ""
 
 
 def test_exec_announces_its_command_but_not_a_process_that_outlives_it(tmp_path):

@@ -1,6 +1,5 @@
 """A program behaves with the library as it does without it."""
 
-import sys
 import textwrap
 
 import pytest
@@ -117,7 +116,7 @@ def test_function_that_names_vars_keeps_its_request_log_and_the_name_of_its_erro
 
 
 @pytest.mark.long
-def test_variables_of_a_function_that_names_locals_are_sent_only_if_reading_is_harmless(tmp_path):
+def test_variables_of_a_function_that_names_locals_are_sent(tmp_path):
     (record,) = report(tmp_path, """
         def pack(parcel): weigh()
         def render(page): pack(7); return locals()
@@ -125,7 +124,7 @@ def test_variables_of_a_function_that_names_locals_are_sent_only_if_reading_is_h
     """, ", with_variables=True")  # fmt: skip
     found = {each["function"]: each.get("variables") for each in record["exceptions"][0]["frames"]}
     assert found["pack"] == {"parcel": "7"}
-    assert found["render"] == ({"page": "'cart'"} if sys.version_info >= (3, 13) else None)
+    assert found["render"] == {"page": "'cart'"}
 
 
 @pytest.mark.long

@@ -112,7 +112,7 @@ def test_child_of_a_fork_without_hooks_takes_no_lock_of_its_parent(tmp_path, fir
 
 @pytest.mark.long
 def test_child_reports_a_hang_although_its_parent_was_reading_stacks(tmp_path):
-    """In Python 3.11, all instances share the lock of a `cached_property`, and a child would inherit that lock."""
+    """The child must not inherit a lock that the reading thread holds."""
     code = """
         import os, signal, threading, time
         from aggregator.client import stacks

@@ -305,7 +305,6 @@ def test_only_the_standard_library_is_needed(tmp_path: Path, node: FakeNode) -> 
         aggregator.report("plain python", context={"answer": 42})
         print(aggregator.flush(60))
         heavy = ("msgspec", "msgpack", "trio", "asyncio", "typing")
-        heavy += ("dataclasses",) if sys.version_info < (3, 14) else ()  # there, `logging` imports it
         print([name for name in heavy if name in sys.modules])
     """, "-S")  # fmt: skip
     assert done.stdout == "True\n[]\n"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Check that PYTHON can create the environment of a node. Otherwise name the remedy, and exit with status 2.
-# Usage: check_python.sh PYTHON
+# Usage: check_python.sh PYTHON [FOLDER]     FOLDER is the environment, which may exist already
 set -u
 fail() {
     echo "make: $*" >&2
@@ -11,6 +11,11 @@ fail() {
     fail "$1 is older than 3.14; install a newer one and name it: make PYTHON=python3.15"
 "$1" -c 'import sqlite3, sys; sys.exit(sqlite3.sqlite_version_info < (3, 34))' 2>/dev/null ||
     fail "$1 lacks SQLite 3.34 or later; name a Python that has it: make PYTHON=python3.15"
+# The module venv does not replace the interpreter of an existing environment.
+if [ -n "${2:-}" ] && [ -x "$2/bin/python" ]; then
+    "$2/bin/python" -c 'import sys; sys.exit(sys.version_info < (3, 14))' ||
+        fail "the environment $2 has a Python older than 3.14; delete it, and run the command again"
+fi
 "$1" -c 'import ensurepip, venv' 2>/dev/null && exit 0
 # Debian ships this part of the standard library as a separate package.
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then

@@ -42,6 +42,10 @@ fill() { # the units name real paths; as they are, they are for a package
 }
 
 program() {
+    if here; then
+        sh tools/check_python.sh "$python"
+        sh tools/check_service_python.sh "$python"
+    fi
     echo "building $dest$home (about a minute)"
     mkdir -p "$dest$prefix/lib" "$dest$bin"
     new=$dest$home.new

@@ -1,11 +1,11 @@
 #!/bin/sh
 # Build a folder of wheels and, on Debian, a .deb. Both fit the Python and the CPU of this machine.
-# Environment: DIST (dist); PYTHON (that of the system)
+# Environment: DIST (dist); PYTHON (python3)
 set -eu
 cd "$(dirname "$0")/.."
 umask 022
 dist=${DIST:-dist}
-python=${PYTHON:-/usr/bin/python3}
+python=${PYTHON:-python3}
 sh tools/check_python.sh "$python"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -19,8 +19,12 @@ mv "$work"/wheels/*.whl "$dist/wheels"
 echo "built $dist/wheels: pip install --no-index --no-deps $dist/wheels/*.whl"
 
 python=$(readlink -f "$work/venv/bin/python")
-if [ "${python%/*}" != /usr/bin ] || ! dpkg-query --search "$python" >/dev/null 2>&1; then
-    echo "built no .deb, because $python is not from a Debian package"
+if ! command -v dpkg-deb >/dev/null; then
+    echo "built no .deb, because dpkg-deb is missing"
+    exit 0
+fi
+if ! sh tools/check_service_python.sh "$python"; then
+    echo "built no .deb"
     exit 0
 fi
 
@@ -36,13 +40,21 @@ version=$("$python" -B -m aggregator --version | cut -d' ' -f2)+$(date -u -d "@$
 architecture=$(dpkg --print-architecture)
 install -t "$home" tools/watcher.sh
 install -D -t "$root/DEBIAN" tools/debian/postinst tools/debian/prerm
+depends=
+if [ "${python%/*}" = /usr/bin ] && dpkg-query --search "$python" >/dev/null 2>&1; then
+    depends="${python##*/}, "
+else
+    sed "s|@PYTHON@|$python|" tools/debian/preinst >"$work/preinst"
+    install -t "$root/DEBIAN" "$work/preinst"
+    echo "each machine that installs the .deb needs $python"
+fi
 cat >"$root/DEBIAN/control" <<END
 Package: error-aggregator
 Version: $version
 Architecture: $architecture
 Maintainer: ${DEBFULLNAME:-Local build} <${DEBEMAIL:-root@localhost}>
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: ${python##*/}, libc6 (>= $(getconf GNU_LIBC_VERSION | cut -d' ' -f2)), libgcc-s1, libstdc++6, systemd (>= 252)
+Depends: ${depends}libc6 (>= $(getconf GNU_LIBC_VERSION | cut -d' ' -f2)), libgcc-s1, libstdc++6, systemd (>= 252)
 Suggests: python3-venv
 Section: admin
 Priority: optional

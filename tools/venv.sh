@@ -5,7 +5,7 @@
 set -eu
 tools=$(dirname "$0") python=$1 venv=$2
 shift 2
-sh "$tools/check_python.sh" "$python"
+sh "$tools/check_python.sh" "$python" "$venv"
 "$python" -m venv "$venv"
 if [ -z "${WHEELS:-}" ]; then
     WHEELS=$(mktemp -d)

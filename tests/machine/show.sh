@@ -12,6 +12,8 @@ machine=$place/machine
 dist=$place/dist
 trust=/etc/ssl/certs/ca-certificates.crt # the machine trusts whom this one trusts
 previous=00ccfadf # the last release without error-aggregator-units.service
+# Debian 12's own Python is too old, so the machine also gets a copy of the one that runs the tests.
+own_python=$(readlink -f "$("${SHOW_PYTHON:-.venv/bin/python}" -c 'import sys; print(sys.base_prefix)')")
 packages=systemd,systemd-sysv,dbus,python3,python3-venv,make,netcat-openbsd,procps
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
@@ -21,6 +23,7 @@ fail() {
 }
 
 [ "$(id -u)" = 0 ] || fail "needs root"
+case $own_python in /opt/*) ;; *) fail "needs a Python that is installed below /opt" ;; esac
 for each in debootstrap systemd-nspawn nsenter; do
     command -v "$each" >/dev/null || fail "$each is missing: apt-get install debootstrap systemd-container util-linux"
 done
@@ -37,6 +40,9 @@ fi
 reset() {
     rm -rf "$machine"
     cp -a --reflink=auto "$base" "$machine"
+    mkdir -p "$machine$own_python" # A Python may work only at the path that it was built for.
+    cp -aT --reflink=auto "$own_python" "$machine$own_python"
+    ln -s "$own_python/bin/python3" "$machine/usr/local/bin/python3"
 }
 # Not booted, with the network: building needs the package index.
 build() {

@@ -98,7 +98,7 @@ def check_visible(path: Path) -> None:
     is_closed = any(each.exists() and not each.stat().st_mode & 0o001 for each in path.parents)
     if is_closed or any(map(path.is_relative_to, HIDDEN)):
         raise Problem(
-            f"the service could not read {path}. Install the node with the system's Python in a folder "
+            f"the service could not read {path}. Install the node and its Python in folders "
             "that all accounts can read, such as /opt/aggregator, or add --user"
         )
 

@@ -28,7 +28,7 @@ _PEER_LEFT = re.compile(
 )
 _KILLED = re.compile(
     r"SIG(?:KILL|TERM)|\b(?:Killed|Terminated)\b|\bsignal:? (?:9|15)\b|(?:exitcode:|status|code) (?:-9|-15|137|143)\b"
-    r"|^(?:c10::)?Dist(?:Network|Store|Backend)Error|Command '(?:\[')?srun|DataLoader worker \(pid"
+    r"|^(?:c10::)?Dist(?:Network|Store|Backend)Error|Command '?(?:\[')?srun|DataLoader worker \(pid"
 )
 
 

@@ -11,6 +11,13 @@ _FAILED = re.compile(
     r"(?= (?:returned non-zero|timed out|died with|failed|exited with|exceeded the timeout)|\s{1,4}Exit code)",
     re.DOTALL,
 )
+# Python 3.15 prints the `repr` of a command that returned a status, and puts no quotes around it.
+_FAILED_REPR = re.compile(
+    r"\A(?:.{0,120}?\b)??Command (?P<quoted>(?:[\[(]|b['\"]|\w{0,12}Path\().{1,8000}?)"
+    r"(?= returned non-zero exit status)",
+    re.DOTALL,
+)
+_EMPTY_LINES = re.compile(r"\Ab?['\"](?:\\n| )++")  # in the `repr` of a script
 _NOT_STARTED = re.compile(r'\A.{0,200}?Cannot run program (?P<quoted>"[^"]{1,400}+")')  # Java
 _ARGUMENT = re.compile(r"(?:\bb(?=['\"])|\w{0,12}Path\()|([^\s'\"`,\[\]()\\]++)")
 _PREPARATION = re.compile(r"\b(?:cd|set|export|source) [^;&]{1,200}+(?:&&|;)")
@@ -50,11 +57,13 @@ class Command(NamedTuple):
 
 def find_command(message: str) -> Command | None:
     found = ("ommand" in message or "The process" in message) and _FAILED.match(message)
+    if not found and "returned non-zero" in message:
+        found = _FAILED_REPR.match(message)
     if not found and "Cannot run program" in message:
         found = _NOT_STARTED.match(message)
     if not found:
         return None
-    text = _PREPARATION.sub("", found["quoted"][:_READ])
+    text = _PREPARATION.sub("", _EMPTY_LINES.sub("", found["quoted"][:_READ]))
     name = _name_command(list(filter(None, _ARGUMENT.findall(text))))
     return Command(name, f"{message[: found.start('quoted')]}'{name}'{message[found.end() :]}")
 

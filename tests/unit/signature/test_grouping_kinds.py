@@ -4,6 +4,7 @@ import json
 import random
 import string
 import unicodedata
+from pathlib import PurePosixPath
 
 import pytest
 
@@ -199,6 +200,24 @@ def test_failed_commands_differ_by_program_and_not_by_arguments():
     ]
     assert [count(group) for group in groups] == [1] * len(groups)
     assert count(group[0] for group in groups) == len(groups)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["git", "push", "a"],
+        ("tar", "xf", PurePosixPath("a")),
+        [b"rsync", b"a"],
+        PurePosixPath("/srv/backup.sh"),
+        "cd shop && git push b",
+        "grep 'no flour' orders",
+        "\n    ffmpeg -i a.mp4\n",
+        b"make all",
+    ],
+)
+def test_failed_command_has_one_name_in_the_words_of_python_3_14_and_3_15(command):
+    texts = f"'{command}'", repr(command)
+    assert count(error(f"Command {each} returned non-zero exit status 1.") for each in texts) == 1
 
 
 def test_stack_overflow_may_begin_and_end_anywhere():

@@ -11,7 +11,7 @@ from collections.abc import Callable
 SEARCH_SECONDS = 0.1
 LINE_SECONDS = 0.0005  # on average; an ordinary expression takes a few microseconds
 RESERVE_SECONDS = 1.0
-TRIES = 3
+TRIES = 5
 EXPANDED_ITEMS = 100_000  # `regex` compiles `a{3}` as `aaa`, without a time limit
 
 _ITEM = re.compile(r"(?s)\\N\{[\w \-]{1,99}\}|\\.|\{(?=[\d,])(\d{0,10})(?:,\d{0,10})?\}|.")
@@ -47,27 +47,27 @@ class Expression:
         return self._search_in_time(line) or (plain != line and self._search_in_time(plain))
 
     def _search_in_time(self, line: str) -> bool:
-        for _ in range(TRIES):
+        for attempt in range(TRIES):
             if self.why_disabled:
                 break
             start = self._cpu_time() if self._cpu_time else 0.0
-            found = self._search_once(line)
+            found = self._search_once(line, SEARCH_SECONDS * 2**attempt)
             spent = self._cpu_time() - start if self._cpu_time else 0.0
             self._reserve = min(self._reserve + LINE_SECONDS, RESERVE_SECONDS) - spent
             if self._reserve < 0:
                 self.why_disabled = "it was slow on many lines"
             if found is not None:
                 return found
-            # The timer of `regex` also counts the other threads of the process.
+            # The timer of `regex` also runs while this thread waits for a processor. So the next try gets more time.
             if spent >= SEARCH_SECONDS / 2 or not self._cpu_time:
                 self.why_disabled = f"one line took more than {SEARCH_SECONDS} s"
         return False
 
-    def _search_once(self, line: str) -> bool | None:
+    def _search_once(self, line: str, seconds: float) -> bool | None:
         """None if the time ran out."""
         try:
             # It keeps the interpreter's lock. To get that back from a busy thread would take 5 ms for each line.
-            return bool(self._compiled.search(line, timeout=SEARCH_SECONDS, concurrent=False))
+            return bool(self._compiled.search(line, timeout=seconds, concurrent=False))
         except TimeoutError, MemoryError:
             return None
 

@@ -33,7 +33,15 @@ def test_quick_expression_reads_a_log_of_any_length():
 
 
 @pytest.mark.long
-def test_time_of_other_threads_disables_nothing():
+def test_slow_search_is_disabled_on_a_machine_that_gives_it_a_fifth_of_a_processor():
+    expression = Expression(r"(a|aa)+$", lambda: time.monotonic() / 5)
+    assert not expression.search("a" * 99 + "!")
+    assert "0.1 s" in expression.why_disabled
+
+
+@pytest.mark.long
+def test_time_of_other_threads_disables_nothing(monkeypatch):
+    monkeypatch.setattr("aggregator.ci.logs.expression.SEARCH_SECONDS", 0.01)
     expression = Expression(r"(a|aa)+$", lambda: 0.0)
     assert not expression.search("a" * 99 + "!")
     assert expression.search("aa")

@@ -42,6 +42,8 @@ def link_dependencies(folder):
                 package.read_text("METADATA"),
                 package.read_text("entry_points.txt") or "",
             )
+        # Python 3.15 warns of a .pth file that names a missing folder.
+        (folder / "modules" / name).mkdir(parents=True, exist_ok=True)
         files = {"METADATA": text, "entry_points.txt": entry_points, "WHEEL": WHEEL, "RECORD": ""}
         with zipfile.ZipFile(folder / f"{stem}-py3-none-any.whl", "w") as wheel:
             wheel.writestr(f"{name}.pth", f"{folder}/modules/{name}\n")

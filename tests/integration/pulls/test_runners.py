@@ -86,7 +86,7 @@ async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
     )
 
 
-@pytest.mark.parametrize("yarn", ["1.22.22", "2.4.3"])
+@pytest.mark.parametrize("yarn", ["1.22.22", "4.19.0"])
 async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn):
     manifest = {
         "packageManager": f"yarn@{yarn}",
@@ -97,6 +97,7 @@ async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn):
     tools = suggest_check(files | {"yarn.lock": ""}).rpartition("\n")[0]
     check = f"""{tools}
         registry=$(npm config get registry); export YARN_NPM_REGISTRY_SERVER="${{registry%/}}"
+        export YARN_ENABLE_IMMUTABLE_INSTALLS=false YARN_NODE_LINKER=node-modules
         yarn install; yarn test"""
     checked = await check_fix(plan(check, edit=()), files)
     assert (checked.cannot_run, checked.tests_run) == ("", 1)

@@ -15,7 +15,8 @@ for module in sys.argv[1:]:
     importlib.import_module(module)
 for each in gc.get_objects():
     if isinstance(each, types.FunctionType) and each.__qualname__.startswith("lazy_pattern."):
-        print(ascii(each().pattern))
+        if each.__name__ != "__annotate__":
+            print(ascii(each().pattern))
 """
 
 

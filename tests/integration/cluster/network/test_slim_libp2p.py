@@ -44,7 +44,7 @@ def test_no_installation_has_a_package_that_needs_a_compiler():
 
 @pytest.mark.long
 def test_nodes_need_exactly_the_listed_dependencies_of_libp2p():
-    installed = {"error-aggregator", *map(name_of, select(["node"]))}
+    installed = {"error-aggregator", *map(name_of, select(["node", "libp2p"]))}
     modules = packages_distributions()
     absent = [
         module

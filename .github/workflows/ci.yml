@@ -32,6 +32,11 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
+      - name: Copy Node.js to where the sandbox sees it
+        run: cd "$(dirname "$(command -v node)")/.." && cp -a bin lib /usr/local
       - run: git config --system safe.directory "$PWD"
       - run: .ci/run ${{ matrix.part }}/${{ strategy.job-total }}
 
@@ -50,6 +55,11 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
+      - name: Copy Node.js to where the sandbox sees it
+        run: cd "$(dirname "$(command -v node)")/.." && cp -a bin lib /usr/local
       - run: git config --system safe.directory "$PWD"
       - run: .ci/install --slow
       - run: make slow

@@ -17,7 +17,7 @@ _FAILED_REPR = re.compile(
     r"(?= returned non-zero exit status)",
     re.DOTALL,
 )
-_EMPTY_LINES = re.compile(r"\Ab?['\"](?:\\n| )++")  # in the `repr` of a script
+_EMPTY_LINES = re.compile(r"\Ab?['\"](?:\\n| )+")  # in the `repr` of a script
 _NOT_STARTED = re.compile(r'\A.{0,200}?Cannot run program (?P<quoted>"[^"]{1,400}+")')  # Java
 _ARGUMENT = re.compile(r"(?:\bb(?=['\"])|\w{0,12}Path\()|([^\s'\"`,\[\]()\\]++)")
 _PREPARATION = re.compile(r"\b(?:cd|set|export|source) [^;&]{1,200}+(?:&&|;)")

@@ -88,6 +88,12 @@ _REPEATED = tuple(
         ("malformed ", r'malformed (?:array|range|record) literal: \\?"', _QUOTE_END),
         ("arameter", r"[pP]arameters?:? (?=\$\d{1,5}+ = ')", r"\n\S"),
         ("LINE ", r"LINE \d{1,5}+: \.\.\.(?=[^'\n\x1e]{0,200}+')", r"\n"),  # It may begin within a string.
+        # A row of `COPY` may have quotes and line breaks, so it ends only before the next part of the message.
+        (
+            "COPY ",
+            r'COPY [^\n\x1e]{1,130}?, line \d{1,20}+(?:, column [^\n\x1e]{1,70}?)?: \\?"',
+            r"""\\?"(?:\n(?:[\n\[(]|[A-Z]{4,9}+:  | {1,8}+at )|(?:\\n)?'?\)?\n?(?:\x1e|\Z))""",
+        ),
         ("JSON data, line", r"JSON data, line \d{1,9}+: ", r"\n"),
         (" is invalid", r'DETAIL: {1,2}Token "', r'" is invalid'),
         ("out of range", r'\bvalue "(?=[^"\n]{1,200}+" is out of range)', '"'),

@@ -20,6 +20,8 @@ MESSAGES = {
     "(Background on this error at: https://sqlalche.me/e/20/gkpj)",
     "SQLAlchemy with names": f"failed\n[SQL: {INSERT} (%(n)s, %(w)s)]\n[parameters: {{'n': '<a>', 'w': '<b>'}}]",
     "psycopg, row": 'null value in column "plan"\nDETAIL:  Failing row contains (7, <a>, <b>, null).',
+    "psycopg, COPY row": 'missing data for column "plan"\nCONTEXT:  COPY members, line 7: ""<a>",\n"<b>""',
+    "psycopg, COPY value": 'value too long\nCONTEXT:  COPY members, line 7, column word: "<b>"\n',
     "psycopg, key": 'violates unique constraint "u"\nDETAIL:  Key (name, word)=(<a>, <b>) already exists.',
     "psycopg, line": "column \"plan\" does not exist\nLINE 1: ...word, plan) VALUES ('<a>', '<b>', NULL)\n   ^",
     "psycopg, type": "invalid input syntax for type integer: \"<b>\"\nCONTEXT:  unnamed portal parameter $1 = '<b>'",
@@ -137,6 +139,10 @@ def test_values_in_log_lines_are_not_stored(form):
     ("name", "masked"),
     [
         ("Drizzle", f"Failed query: {INSERT} ($1, $2, $3)\nparams: [masked]"),
+        (
+            "psycopg, COPY row",
+            'missing data for column "plan"\nCONTEXT:  COPY members, line 7: "[masked]"',
+        ),
         ("Knex", f"{MYSQL_INSERT} ('[masked]', '[masked]', NULL) - Column 'plan' cannot be null"),
         ("PyMySQL", "(1062, \"Duplicate entry '[masked]' for key 'members.name'\")"),
         (

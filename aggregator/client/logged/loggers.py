@@ -17,6 +17,7 @@ import re
 import sys
 import threading
 import time
+from types import FunctionType
 
 from aggregator.client.authors.formats import find_format
 from aggregator.client.capture import LINE_CHARS, LogLine
@@ -76,11 +77,7 @@ class Loggers:
         self.skipped_lines: dict[str, str] = {}  # Each logger has one regular expression.
 
     def wrap_call_handlers(self, handle: Callable[..., None]) -> Callable[..., None]:
-        """Return a replacement for `Logger.callHandlers` that calls `handle`.
-
-        A handler may search the stack for the program's log call, as loguru's `InterceptHandler` does. It skips only
-        the frames of `logging`'s file. So we add a single frame, and that frame claims to be in the same file.
-        """
+        """Return a replacement for `Logger.callHandlers` that calls `handle`."""
 
         def call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
             is_stray = record.name == "asyncio" and record.levelno >= logging.ERROR
@@ -95,8 +92,7 @@ class Loggers:
                 if finish:
                     finish()
 
-        call_handlers.__code__ = call_handlers.__code__.replace(co_filename=logging.__file__)
-        return call_handlers
+        return _move_into(logging, call_handlers)
 
     def _on_stray_record(self, record: logging.LogRecord) -> Finish | None:
         """An event loop logs a failed task, perhaps within another request. `logs` and `origin` name this method."""
@@ -141,7 +137,6 @@ class Loggers:
         """loguru gives each record to one handler for each sink."""
         emit, last = module.Handler.emit, _LastRecord()
 
-        @functools.wraps(emit)
         def emit_record(handler: Any, record: Any, *args: Any) -> None:
             is_new = record.get("elapsed") is not last.elapsed
             finish = self._on_loguru_record(record, is_new)
@@ -155,7 +150,7 @@ class Loggers:
                 if finish:
                     finish()
 
-        module.Handler.emit = emit_record
+        module.Handler.emit = functools.wraps(emit)(_move_into(module, emit_record))
 
     def _on_loguru_record(self, record: Any, is_new: bool) -> Finish | None:
         level = record["level"].no
@@ -187,10 +182,11 @@ class Loggers:
         """These loggers do not use `logging`. The first one is the default."""
         for logger in (output.PrintLogger, output.WriteLogger, output.BytesLogger):
             for method, level in _STRUCTLOG_LEVELS.items():
-                setattr(logger, method, self._wrap_structlog_method(getattr(logger, method), level))
+                write = getattr(logger, method)
+                wrapper = _move_into(output, self._wrap_structlog_method(write, level))
+                setattr(logger, method, functools.wraps(write)(wrapper))
 
     def _wrap_structlog_method(self, write: Callable[..., None], level: str) -> Callable[..., None]:
-        @functools.wraps(write)
         def write_line(logger: Any, *args: Any, **kwargs: Any) -> None:
             finish = self._on_structlog_line(args[0] if args else kwargs.get("message"), level)
             try:
@@ -223,6 +219,16 @@ class Loggers:
             if self._log.length and (line := read_structlog_line(call, rendered, level, logger)):
                 exc_info = call.f_locals["event_kw"].get("exc_info")
                 self._log.append(line, find_exception(exc_info, line.text))
+
+
+def _move_into(module: Any, wrapper: Callable[..., None]) -> Callable[..., None]:
+    """Return `wrapper` as a function that claims to belong to the module that it hooks.
+
+    A handler may search the stack for the program's log call. loguru's `InterceptHandler` skips the frames of
+    `logging` by their file, and structlog's `CallsiteParameterAdder` by their module. Both must skip our frame, too.
+    """
+    code = wrapper.__code__.replace(co_filename=module.__file__)
+    return FunctionType(code, globals() | {"__name__": module.__name__}, closure=wrapper.__closure__)
 
 
 def _read_record(record: logging.LogRecord, text: str) -> LogCall:

@@ -156,3 +156,31 @@ def test_stored_exception_counts_once_for_each_catch_although_its_traceback_is_n
         asyncio.run(main()) if "future" in {failure!r} else serve(None)
     """)  # fmt: skip
     assert count(records) == {"KeyError": 20}
+
+
+CALL_SITE = """
+import logging, sys, aggregator, loguru, structlog
+from structlog.processors import CallsiteParameter, CallsiteParameterAdder, KeyValueRenderer
+aggregator.install("shop")
+site = CallsiteParameterAdder([CallsiteParameter.FUNC_NAME], additional_ignores=["loguru"])
+first = KeyValueRenderer(key_order=["func_name"])
+handler = logging.StreamHandler(sys.stdout)
+handler.setFormatter(structlog.stdlib.ProcessorFormatter(processors=[site, first]))
+logging.basicConfig(level=logging.INFO, handlers=[handler])
+through_logging = structlog.wrap_logger(
+    logging.getLogger(), [structlog.stdlib.ProcessorFormatter.wrap_for_formatter]
+)
+loguru.logger.remove()
+loguru.logger.add(structlog.wrap_logger(None, [site, first]).info)
+def ship():
+    through_logging.info("the parcel has left")
+    loguru.logger.error("the parcel is lost")
+ship()
+"""
+
+
+def test_structlog_names_the_same_caller_with_and_without_the_library(tmp_path):
+    for ran in run_twice(tmp_path, CALL_SITE):
+        assert [line.split()[0] for line in ran.stdout.splitlines()] == ["func_name='ship'"] * 2, (
+            ran.stderr
+        )

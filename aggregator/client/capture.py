@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import sys
 import threading
-import time
 from types import FunctionType, ModuleType
 
 from aggregator.base import limits
@@ -20,7 +19,6 @@ from aggregator.output.ray import shorten_message
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    import logging
     from collections.abc import Mapping, Sequence
     from types import CodeType, FrameType, TracebackType
     from typing import Any
@@ -83,24 +81,13 @@ class LogLine:
 
     __slots__ = ("level", "logger", "sent", "template", "text", "time")
 
-    def __init__(self, record: logging.LogRecord, template: str | None = None) -> None:
+    def __init__(self, time: float, level: str, logger: str, text: str, template: str | None) -> None:
+        self.time = time  # Unix seconds
+        self.level = level
+        self.logger = logger
+        self.text = text[:LINE_CHARS]
         self.template = template  # A line has a format string only if a dependency wrote it.
-        self.time = record.created  # Unix seconds
-        self.level = record.levelname
-        self.logger = record.name
         self.sent = ""  # the redacted line, once it was needed
-        try:
-            self.text = record.getMessage()[:LINE_CHARS]
-        except Exception:  # wrong arguments; logging complains only if a handler formats the line
-            self.text = f"{str(record.msg)[:200]} <with arguments that do not match>"
-
-    @classmethod
-    def from_text(cls, level: str, logger: str, text: str, template: str | None) -> LogLine:
-        """Make the line that loguru or structlog is logging now."""
-        line = cls.__new__(cls)
-        line.template, line.time, line.level, line.logger = template, time.time(), level, logger
-        line.text, line.sent = text[:LINE_CHARS], ""
-        return line
 
 
 class ExceptionSnapshot:

@@ -9,7 +9,9 @@ from itertools import islice
 from traceback import walk_stack, walk_tb
 
 from aggregator.client.authors.formats import find_format
-from aggregator.client.capture import is_library, read_message
+from aggregator.client.capture import LINE_CHARS, is_library, read_message
+from aggregator.client.log_fields import read_log_fields
+from aggregator.client.logged.masking import keep_rendered_words
 from aggregator.client.logged.structlog_calls import fill_in
 from aggregator.client.printed import find_crash
 from aggregator.client.reraise import find_told, is_raised_next, tells_of
@@ -18,7 +20,7 @@ from aggregator.output.http_status import find_status
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Iterator, Mapping
     from types import FrameType
     from typing import Any
 
@@ -34,40 +36,43 @@ class LogCall:
     def __init__(
         self, text: str, template: str, exc_info: Any, arguments: Any, extra: Mapping[str, Any]
     ) -> None:
-        self.text = text
+        self.text = text[:LINE_CHARS]
+        self._whole_text = text
         self.template = template
         self.exc_info = exc_info
         self.arguments = arguments
         self.extra = extra
-        self.fields: tuple[Mapping[str, Any], ...] = ()  # structlog keeps its fields apart from `extra`.
+        self.fields: Iterable[Mapping[str, Any]] = ()  # structlog keeps its fields apart from `extra`.
         self._given: BaseException | None = None
         self.is_held = False  # its exception is raised further, so its report waits for the outcome
 
     def read_structlog(self) -> None:
-        """Take the call as the program made it, if structlog has made other text of it."""
+        """Take the call as the program made it, but without the words and fields that the rendered line lacks."""
         caller = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
         for frame, _ in islice(walk_stack(caller), FRAMES_OF_STRUCTLOG):
+            if frame.f_code.co_name == "_process_event":  # A processor logs an error of its own.
+                return
             if frame.f_code.co_name == "_proxy_to_logger":
                 event, fields = frame.f_locals["event"], frame.f_locals["event_kw"]
                 arguments = fields.get("positional_args") or ()
-                self.text = fill_in(event, arguments)
-                self.template, self.exc_info = str(event), fields.get("exc_info")
+                rendered, self.text = self._whole_text, fill_in(event, arguments)
+                if type(event) is str:
+                    self.text = keep_rendered_words(self.text, rendered)
+                self.template = (
+                    str(event) if arguments else self.text
+                )  # An f-string is its own template.
+                self.exc_info = fields.get("exc_info")
                 # the default logger has filled in its arguments already
                 filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()
                 self.arguments = (*arguments, *filled, *fields.values())
-                self.fields = fields, getattr(frame.f_locals.get("self"), "_context", {})
-                if variables := sys.modules.get("structlog.contextvars"):
-                    self.fields += (variables.get_contextvars(),)
+                self.fields = _yield_rendered_fields(frame, rendered)
                 return
 
     def find_quoted_traceback(self) -> list[str]:
         """Dask logs the exception of a task only as text."""
         if not self.text.startswith(dask.START):
             return []
-        has_whole = self.template and self.arguments is self.extra.get("args")  # `text` may be cut
-        return dask.restore_traceback(
-            self.template % self.arguments if has_whole else self.text
-        ).splitlines()
+        return dask.restore_traceback(self._whole_text).splitlines()
 
     def find_exceptions(self) -> tuple[BaseException | None, BaseException | None]:
         """Return the exception that is the error, or else, as the second item, the handled one that the text names."""
@@ -119,6 +124,15 @@ class LogCall:
             return ()
         status = find_status(self.text, self.template)
         return self.template, _name_place(caller), *([status] if status else [])
+
+
+def _yield_rendered_fields(call: FrameType, rendered: str) -> Iterator[dict[str, str]]:
+    """Yield one map with the given and the bound fields. It is lazy, because a mere repeat needs no fields."""
+    sources = [call.f_locals["event_kw"], getattr(call.f_locals.get("self"), "_context", {})]
+    if variables := sys.modules.get("structlog.contextvars"):
+        sources.append(variables.get_contextvars())
+    fields = read_log_fields(sources)
+    yield {name: text for name, text in fields.items() if keep_rendered_words(text, rendered) == text}
 
 
 def find_exception(exc_info: Any, text: str) -> BaseException | None:

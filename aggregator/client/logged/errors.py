@@ -21,6 +21,7 @@ A printed traceback is treated like a call that shows its exception.
 from __future__ import annotations
 
 import contextlib
+import functools
 import sys
 import threading
 import time
@@ -74,7 +75,8 @@ class Error(Exception):
 class LoggedMessage(threading.local):
     """The error that this thread is logging now."""
 
-    text = ""
+    # It returns the message as it was given, and as the program's filters have changed it so far.
+    read_texts: Callable[[], tuple[str, ...]] = tuple
     is_busy = False  # The library is reporting the error.
     printed: BaseException | None = None  # Its traceback is being written to standard error.
 
@@ -96,7 +98,7 @@ class LoggedErrors:
             return
         text = f"{type(exception).__name__}: {read_message(exception)}"
         with (
-            self.log(LogCall(text, "", None, (exception,), {}), True, "printed"),
+            self.log(LogCall(text, "", None, (exception,), {}), "printed"),
             self.printing(exception),
         ):
             yield
@@ -111,27 +113,37 @@ class LoggedErrors:
             self._logged.printed = outer
 
     @contextlib.contextmanager
-    def log(self, call: LogCall, is_new: bool, hook: str) -> Generator[None]:
+    def log(self, call: LogCall, hook: str) -> Generator[None]:
         """Report the error of `call` as `begin` does. The block writes the line."""
-        finish = self.begin(call, is_new, hook)
+        finish = self.begin(call, hook)
         try:
             yield
         finally:
             finish()
 
-    def begin(self, call: LogCall, is_new: bool = True, hook: str = "logging") -> Callable[[], None]:
-        """Report the error of `call`. Call the returned function once the line is written.
+    def note_writing(self, read_texts: Callable[[], tuple[str, ...]]) -> Callable[[], None]:
+        """Note that handlers are writing an error's line. Call the returned function once they have finished.
 
-        Until then, a line that another library forwards does not count as a further error.
+        Until then, a line that contains one of the texts was forwarded, and does not count as a further error.
         """
-        outer, text = self._logged.text, call.text
-        is_new = is_new and self._hooks.is_set(hook) and (not outer or outer not in text)
+        outer, self._logged.read_texts = self._logged.read_texts, read_texts
+        return functools.partial(setattr, self._logged, "read_texts", outer)
+
+    def report(self, call: LogCall) -> None:
+        """Report the error of a call whose line is written."""
+        self.begin(call)()
+
+    def begin(self, call: LogCall, hook: str = "logging") -> Callable[[], None]:
+        """Report the error of `call`. Call the returned function once the line is written."""
+        text = call.text
+        is_forwarded = any(outer and outer in text for outer in self._logged.read_texts())
+        is_new = self._hooks.is_set(hook) and not is_forwarded
         if is_new:
             self._report_logged(call, hook)
-        self._logged.text = text
+        end_writing = self.note_writing(lambda: (text,))
 
         def finish() -> None:
-            self._logged.text = outer
+            end_writing()
             if is_new and self._hooks.is_set("wait") and not call.is_held:
                 with contextlib.suppress(Exception):
                     self._client.worker.hand_over()

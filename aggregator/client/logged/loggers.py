@@ -4,6 +4,8 @@ loguru and structlog show DEBUG by default, and their rendered lines contain fie
 keep only their messages, from the level INFO on. If one library forwards a line to another, only the first library's
 hook keeps the line (`logs.FORWARDER`). A line of structlog is read in the logger that receives it (`structlog_calls`).
 
+A line is read after the program's handlers have run, because their filters may mask it (`masking`).
+
 The three wrappers repeat their `try` statement, because a shared function would add a frame to the program's stack.
 """
 
@@ -15,7 +17,6 @@ import logging
 import os
 import re
 import sys
-import threading
 import time
 from types import FunctionType
 
@@ -24,12 +25,14 @@ from aggregator.client.capture import LINE_CHARS, LogLine
 from aggregator.client.hosts.forks import notice_fork
 from aggregator.client.ignored import is_complaint
 from aggregator.client.log_call import LogCall, find_exception
+from aggregator.client.log_fields import USUAL
+from aggregator.client.logged.masking import GivenRecord, choose_text, copy_record, read_text
 from aggregator.client.logged.structlog_calls import find_structlog_call, read_structlog_line
 from aggregator.client.logs import hide_own_frame
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from types import FrameType
     from typing import Any
 
@@ -51,6 +54,7 @@ _FAILURE_WARNINGS = {
     "temporalio.activity": "Completing activity as failed",
     "temporalio.worker._workflow_instance": "Failed activation on workflow",
 }
+_SERVED_SINKS = "__aggregator_sinks__"  # This key is among the local variables of loguru's `_log`.
 # Each method of structlog's own loggers writes lines of this level.
 _STRUCTLOG_LEVELS = {
     **dict.fromkeys(("info", "msg", "log"), "INFO"),
@@ -58,12 +62,6 @@ _STRUCTLOG_LEVELS = {
     **dict.fromkeys(("error", "exception"), "ERROR"),
     **dict.fromkeys(("critical", "fatal"), "CRITICAL"),
 }
-
-
-class _LastRecord(threading.local):
-    """Identifies the record of loguru that this thread has last given to a sink, without keeping its values alive."""
-
-    elapsed = object()  # Each record has a `timedelta` of its own.
 
 
 class Loggers:
@@ -80,46 +78,61 @@ class Loggers:
         """Return a replacement for `Logger.callHandlers` that calls `handle`."""
 
         def call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
-            is_stray = record.name == "asyncio" and record.levelno >= logging.ERROR
-            finish = None
+            given = self._begin_record(record)
             try:
-                finish = self._on_stray_record(record) if is_stray else self._on_record(record)
-                handle(logger, record)
+                try:
+                    handle(logger, record)
+                finally:
+                    if given and given.is_stray:
+                        self._on_stray_record(record, given)
+                    elif given:
+                        self._on_record(record, given)
             except BaseException as exception:
                 hide_own_frame(exception)
                 raise
-            finally:
-                if finish:
-                    finish()
 
         return _move_into(logging, call_handlers)
 
-    def _on_stray_record(self, record: logging.LogRecord) -> Finish | None:
-        """An event loop logs a failed task, perhaps within another request. `logs` and `origin` name this method."""
-        if not self._hooks.is_set("logging") and record.exc_info:
-            self._hooks.capture("asyncio", record.exc_info[1])
-        return self._on_record(record)
-
-    def _on_record(self, record: logging.LogRecord) -> Finish | None:
-        if not self._hooks.is_set("logging"):
-            return None
+    def _begin_record(self, record: logging.LogRecord) -> GivenRecord | None:
         try:
-            notice_fork()  # A later reset would discard this line together with the lines of the parent.
-            # The three nearest frames are this method, `call_handlers` and `Logger.handle`.
-            line = LogLine(record, find_format(record.msg, record.pathname, depth=4))
-            if "structlog" in sys.modules and (call := find_structlog_call(depth=4)):
-                if record.levelno >= logging.INFO:
-                    rendered = line.text if len(line.text) < LINE_CHARS else record.getMessage()
-                    self._keep_structlog_line(call, rendered, line.level, line.logger)
-            else:
-                self._log.append(line, find_exception(record.exc_info, line.text))
-            if record.levelno < logging.ERROR and not (record.exc_info and _is_failure_warning(record)):
-                return None
-            if self._is_noise(record, line.text):
-                return None
-            return self._errors.begin(_read_record(record, line.text))
+            given = GivenRecord(record)
+            if record.levelno >= logging.ERROR or (record.exc_info and _is_failure_warning(record)):
+                given.error, given.is_stray = copy_record(record), record.name == "asyncio"
+                given.end_writing = self._errors.note_writing(
+                    functools.partial(_read_texts, record, given.error)
+                )
         except Exception:  # The program must be able to log.
             return None
+        return given
+
+    def _on_stray_record(self, record: logging.LogRecord, given: GivenRecord) -> None:
+        """An event loop logs a failed task, perhaps within another request. `logs` and `origin` name this method."""
+        if not self._hooks.is_set("logging") and given.exc_info:
+            self._hooks.capture("asyncio", given.exc_info[1])
+        self._on_record(record, given)
+
+    def _on_record(self, record: logging.LogRecord, given: GivenRecord) -> None:
+        if given.end_writing:
+            given.end_writing()
+        if not self._hooks.is_set("logging"):
+            return
+        try:
+            notice_fork()  # A later reset would discard this line together with the lines of the parent.
+            text = read_text(record)
+            if record.msg is not given.msg or record.args is not given.args:
+                text = choose_text(read_text(given), text)
+            # The three nearest frames are this method, `call_handlers` and `Logger.handle`.
+            if "structlog" in sys.modules and (call := find_structlog_call(depth=4)):
+                if record.levelno >= logging.INFO:
+                    self._keep_structlog_line(call, text, given.levelname, record.name)
+            else:
+                template = find_format(given.msg, record.pathname, depth=4)
+                line = LogLine(record.created, given.levelname, record.name, text, template)
+                self._log.append(line, find_exception(given.exc_info, line.text))
+            if given.error and not self._is_noise(given.error, text):
+                self._errors.report(_read_record(given.error, record, text))
+        except Exception:  # The program must be able to log.
+            return
 
     def _is_noise(self, record: logging.LogRecord, text: str) -> bool:
         """Whether a record of level error is about a caller's mistake, or repeats another report."""
@@ -134,39 +147,45 @@ class Loggers:
         return _is_repeated(record) or is_complaint(record.name, text, vars(record))
 
     def hook_loguru(self, module: Any) -> None:
-        """loguru gives each record to one handler for each sink."""
-        emit, last = module.Handler.emit, _LastRecord()
+        """loguru gives each record to one handler for each sink, and any of their filters may mask it.
+
+        No hook runs after the last handler. So the call for the first handler serves all of them, in the same order.
+        """
+        emit = module.Handler.emit
 
         def emit_record(handler: Any, record: Any, *args: Any) -> None:
-            is_new = record.get("elapsed") is not last.elapsed
-            finish = self._on_loguru_record(record, is_new)
+            is_wanted = record["level"].no >= logging.INFO and self._hooks.is_set("logging")
+            sinks, is_first = _choose_loguru_sinks(handler, is_wanted)
+            given, end_writing = record.get("message"), None
+            if is_first and record["level"].no >= logging.ERROR:
+                end_writing = self._errors.note_writing(lambda: (str(given), str(record.get("message"))))
             try:
-                emit(handler, record, *args)
+                try:
+                    for sink in sinks:
+                        emit(sink, record, *args)
+                finally:
+                    if end_writing:
+                        end_writing()
+                    if is_first:
+                        self._on_loguru_record(record, str(given))
             except BaseException as exception:
                 hide_own_frame(exception)
                 raise
-            finally:
-                last.elapsed = record.get("elapsed")
-                if finish:
-                    finish()
 
         module.Handler.emit = functools.wraps(emit)(_move_into(module, emit_record))
 
-    def _on_loguru_record(self, record: Any, is_new: bool) -> Finish | None:
-        level = record["level"].no
-        if level < logging.INFO or not self._hooks.is_set("logging"):
-            return None
-        if is_new and self._log.length:
+    def _on_loguru_record(self, record: Any, given: str) -> None:
+        text = choose_text(given, record.get("message"))
+        if self._log.length:
             with contextlib.suppress(Exception):  # The program must be able to log.
-                self._keep_loguru_line(record)
-        if level >= logging.ERROR:
+                self._keep_loguru_line(record, text)
+        if record["level"].no >= logging.ERROR:
             with contextlib.suppress(Exception):
-                return self._errors.begin(_read_loguru_record(record, _read_loguru_call()), is_new)
-        return None
+                self._errors.report(_read_loguru_record(record, given, text))
 
-    def _keep_loguru_line(self, record: Any) -> None:
+    def _keep_loguru_line(self, record: Any, text: str) -> None:
         notice_fork()
-        level, logger, text = record["level"].name, str(record["name"]), str(record["message"])
+        level, logger = record["level"].name, str(record["name"])
         # The four nearest frames are this method, `_on_loguru_record`, `emit_record` and loguru's `_log`.
         if "structlog" in sys.modules and (call := find_structlog_call(depth=5)):
             self._keep_structlog_line(call, text, level)
@@ -175,7 +194,7 @@ class Loggers:
         template = find_format(record.get("template"), file, depth=5)
         if template == "" and "template" not in record:
             template = find_format(_read_loguru_call().get("message"), file, depth=5)
-        line = LogLine.from_text(level, logger, text, template)
+        line = LogLine(time.time(), level, logger, text, template)
         self._log.append(line, find_exception(record["exception"], line.text))
 
     def hook_structlog(self, output: Any) -> None:
@@ -231,12 +250,32 @@ def _move_into(module: Any, wrapper: Callable[..., None]) -> Callable[..., None]
     return FunctionType(code, globals() | {"__name__": module.__name__}, closure=wrapper.__closure__)
 
 
-def _read_record(record: logging.LogRecord, text: str) -> LogCall:
-    template = record.msg if record.args and isinstance(record.msg, str) else ""
-    exc_info = record.exc_info
-    if exc_info and record.name in SUBSTITUTING:
+def _read_texts(*records: logging.LogRecord) -> tuple[str, ...]:
+    return tuple(read_text(each)[:LINE_CHARS] for each in records)
+
+
+def _read_record(given: logging.LogRecord, handled: logging.LogRecord, text: str) -> LogCall:
+    """The call keeps its format and its exception. Its own fields have the values that the filters have left."""
+    template = given.msg if given.args and isinstance(given.msg, str) else ""
+    exc_info = given.exc_info
+    if exc_info and given.name in SUBSTITUTING:
         exc_info = sys.exc_info()[1] or exc_info
-    return LogCall(text, template, exc_info, record.args, vars(record))
+    fields = vars(given)
+    for name in fields.keys() - USUAL:
+        fields[name] = getattr(handled, name, None)
+    return LogCall(text, template, exc_info, given.args, fields)
+
+
+def _choose_loguru_sinks(handler: Any, is_wanted: bool) -> tuple[Sequence[Any], bool]:
+    """Return the handlers that get the record now, and whether the library should read it afterwards."""
+    call = _read_loguru_call()
+    if (served := call.get(_SERVED_SINKS)) is not None:
+        return () if handler in served else (handler,), False
+    sinks = list(getattr(call.get("core"), "handlers", {}).values())
+    if not is_wanted or handler not in sinks:  # Another thread may have removed it meanwhile.
+        sinks = [handler]
+    call[_SERVED_SINKS] = sinks
+    return sinks, is_wanted
 
 
 def _read_loguru_call() -> dict[str, Any]:
@@ -247,9 +286,14 @@ def _read_loguru_call() -> dict[str, Any]:
     return frame.f_locals if frame.f_code.co_name == "_log" else {}
 
 
-def _read_loguru_record(record: Any, call: dict[str, Any]) -> LogCall:
-    given = record.get("template") or call.get("message")
-    template = given if isinstance(given, str) else ""
+def _read_loguru_record(record: Any, given: str, text: str) -> LogCall:
+    """`text` is the message `given`, as the filters have left it."""
+    call = _read_loguru_call()
+    template = record.get("template") or call.get("message")
+    if not isinstance(template, str):
+        template = ""
+    elif template == given:  # An f-string is its own template.
+        template = text
     arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
     fields = {  # They have the names that `logging` gives them.
         "msg": call.get("message"),
@@ -258,7 +302,7 @@ def _read_loguru_record(record: Any, call: dict[str, Any]) -> LogCall:
         "lineno": record.get("line"),
     }
     extra = {**record.get("extra", {}), **fields}
-    return LogCall(record["message"], template, record["exception"], arguments, extra)
+    return LogCall(text, template, record["exception"], arguments, extra)
 
 
 def _is_failure_warning(record: logging.LogRecord) -> bool:

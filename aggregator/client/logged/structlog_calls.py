@@ -7,10 +7,11 @@ So we read the variables of `_proxy_to_logger`, which runs the processors and pa
 from __future__ import annotations
 
 import sys
-from json.encoder import encode_basestring, encode_basestring_ascii
+import time
 
 from aggregator.client.authors.formats import find_format
 from aggregator.client.capture import LogLine, find_caller
+from aggregator.client.logged.masking import is_rendered
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,8 +19,6 @@ if TYPE_CHECKING:
     from typing import Any
 
 _FRAMES = 6  # At most this many frames lie between `_proxy_to_logger` and a hook.
-# A renderer writes a message as JSON, as logfmt, or as Python does.
-_QUOTINGS = (encode_basestring_ascii, encode_basestring, repr)
 
 
 def find_structlog_call(depth: int) -> FrameType | None:
@@ -59,7 +58,7 @@ def read_structlog_line(call: FrameType, rendered: str, level: str, logger: str)
         return None
     # Without `PositionalArgumentsFormatter`, the output shows the event as it was given.
     texts = (fill_in(event, arguments), str(event)) if arguments else (str(event),)
-    text = next((each for each in texts if _is_shown(each, rendered)), None)
+    text = next((each for each in texts if is_rendered(each, rendered)), None)
     if text is None:
         return None
     caller = _find_awaiting_caller() or find_caller()
@@ -67,11 +66,7 @@ def read_structlog_line(call: FrameType, rendered: str, level: str, logger: str)
     if template == "" and call.f_back and call.f_back.f_globals["__name__"].startswith("structlog."):
         # The default logger has filled in its arguments already.
         template = find_format(call.f_back.f_locals.get("event"), "", frame=caller)
-    return LogLine.from_text(level, logger or str(caller.f_globals.get("__name__")), text, template)
-
-
-def _is_shown(text: str, rendered: str) -> bool:
-    return text in rendered or any(quote(text)[1:-1] in rendered for quote in _QUOTINGS)
+    return LogLine(time.time(), level, logger or str(caller.f_globals.get("__name__")), text, template)
 
 
 def _find_awaiting_caller() -> FrameType | None:

@@ -130,7 +130,7 @@ def test_an_error_counts_once_if_a_handler_logs_it_again(node: FakeNode) -> None
         logger.error("not paid")
     finally:
         logger.removeHandler(handler)
-    assert [record["message"] for record in counted(node)] == ["not paid", "the disk is full"]
+    assert [record["message"] for record in counted(node)] == ["the disk is full", "not paid"]
 
 
 def test_an_exception_whose_text_logs_errors_makes_no_loop(

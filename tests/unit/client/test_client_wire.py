@@ -1,7 +1,6 @@
 """Both wire formats are equivalent, and the node understands the records that the client builds."""
 
 import json
-import logging
 from typing import Any
 
 import pytest
@@ -186,7 +185,7 @@ def test_secret_of_the_environment_leaves_the_process_in_no_field(
     monkeypatch.setenv("DB_PASSWORD", "Summer2026!")  # as `load_dotenv()` does after `install()`
     capture = Capture("id-1", 0.0, "MainThread", "cannot log in with Summer2026!", "LoginError")
     continued = [
-        LogLine(logging.makeLogRecord({"msg": each})) for each in ("curl \\", "-d Summer2026! -u a:b")
+        LogLine(0.0, "INFO", "shop", each, None) for each in ("curl \\", "-d Summer2026! -u a:b")
     ]
     capture.logs = ["connect('app', 'Summer2026!')", *continued]
     capture.context = {"arguments": ["app", "Summer2026!"]}

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
     # code, line, name of the module, variables
     FrameSnapshot = tuple[CodeType, int, object, dict[str, str]]
+    CallSite = tuple[CodeType, int]  # a function, and the offset of a call in it
     # an exception, and its link and parent as in `ExceptionSnapshot`
     Linked = tuple[BaseException, str, int]
 
@@ -79,15 +80,21 @@ def find_caller() -> FrameType:
 class LogLine:
     """A line of the program's log."""
 
-    __slots__ = ("level", "logger", "sent", "template", "text", "time")
+    __slots__ = ("level", "logger", "own_format", "sent", "site", "template", "text", "time")
 
-    def __init__(self, time: float, level: str, logger: str, text: str, template: str | None) -> None:
+    def __init__(
+        self, time: float, level: str, logger: str, text: str, template: str | None, caller: FrameType
+    ) -> None:
         self.time = time  # Unix seconds
         self.level = level
         self.logger = logger
         self.text = text[:LINE_CHARS]
         self.template = template  # A line has a format string only if a dependency wrote it.
+        self.site = caller.f_code, caller.f_lasti
         self.sent = ""  # the redacted line, once it was needed
+        self.own_format = (
+            ""  # The sender thread finds it together with `sent`, if the program wrote the line.
+        )
 
 
 class ExceptionSnapshot:
@@ -267,6 +274,7 @@ class Capture:
         "service",
         "settings",
         "severity",
+        "site",
         "stack_trace",
         "thread",
         "time",
@@ -289,6 +297,7 @@ class Capture:
         # If a dependency has logged the error, one of these two is the format string of its call.
         self.logged_format: str | None = None
         self.message_format: str | None = None
+        self.site: CallSite | None = None  # The program has called `report` here.
         self.machine_facts: Mapping[str, str] = NO_VARIABLES  # what could not wait for the sender thread
         self.context: Mapping[str, object] = {}
         self.severity: str | None = None

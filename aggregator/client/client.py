@@ -22,6 +22,7 @@ from aggregator.client.capture import (
     find_caller,
     follow_chain,
     hash_places,
+    is_program_frame,
     read_message,
 )
 from aggregator.client.deployment.announcement import announce_deployment, may_announce
@@ -215,6 +216,8 @@ class Client:
             if not record_id:
                 capture = self._new_capture(message, type, options)
                 capture.count, capture.place = count, key[:2] if may_fold else ()
+                if may_fold and is_program_frame(caller):
+                    capture.site = caller.f_code, caller.f_lasti
                 _measure_disk_if_full(capture, (message,))
                 record_id = self.worker.put(key, capture)
             return record_id

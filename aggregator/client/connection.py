@@ -124,6 +124,7 @@ def _keep_first_exception(record: Map) -> Map:
         "messages": [],
         "logs": [],
         "log_formats": [],
+        "own_formats": [],
         "context": {},
         "log_fields": {},
     }

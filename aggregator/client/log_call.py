@@ -8,7 +8,7 @@ import sys
 from itertools import islice
 from traceback import walk_stack, walk_tb
 
-from aggregator.client.authors.formats import find_format
+from aggregator.client.authors.formats import find_author_frame, find_format
 from aggregator.client.capture import LINE_CHARS, is_library, read_message
 from aggregator.client.log_fields import read_log_fields
 from aggregator.client.logged.masking import keep_rendered_words
@@ -113,7 +113,9 @@ class LogCall:
 
     def find_dependency_format(self) -> str | None:
         """Return the format string if a dependency makes this call. See `find_format`."""
-        return find_format(self.template or self.extra.get("msg"), self.extra.get("pathname", ""))
+        return find_format(
+            self.template or self.extra.get("msg"), self.extra.get("pathname", ""), find_author_frame()
+        )
 
     def has_words(self) -> bool:
         return bool(re.search(r"\w", re.sub(VALUES, "", self.template)))

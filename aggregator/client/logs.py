@@ -103,6 +103,8 @@ class Log:
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
 _FORWARDED = Log()  # `find_log` returns this placeholder for a forwarded line.
 _roles: dict[int, tuple[str, CodeType]] = {}
+# Each log line skips the functions without a role, which are nearly all of `_roles`.
+_without_role: dict[int, CodeType] = {}
 # Another thread cannot read `_of_task`, so the report of a hang finds a scope by the frame that has opened it.
 _open_scopes: WeakValueDictionary[int, Scope] = WeakValueDictionary()
 
@@ -300,16 +302,20 @@ def _learn_role(frame: FrameType) -> tuple[str, CodeType]:
         last = code.co_varnames[: code.co_argcount][-3:]
         role = PART if last == ("scope", "receive", "send") or last[-1:] == ("start_response",) else ""
     if len(_roles) >= FUNCTIONS_KNOWN:
+        _without_role.clear()
         _roles.clear()
     known = _roles[id(code)] = (role, code)  # while we hold the code object, no other one has its id
+    if not role:
+        _without_role[id(code)] = code
     return known
 
 
 def _walk_stack(skip: int = 0) -> Iterator[FrameType]:
-    """Yield the callers of the function that has passed this generator to `_search`."""
+    """Yield the callers of the function that has passed this generator to `_search`, unless they have no role."""
     frame: FrameType | None = sys._getframe(3 + skip)  # pyright: ignore[reportPrivateUsage] - `inspect` loads slowly
     while frame is not None:
-        yield frame
+        if id(frame.f_code) not in _without_role:
+            yield frame
         frame = frame.f_back
 
 

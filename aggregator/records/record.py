@@ -147,6 +147,9 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     log_formats: list[str | None] = []  # It has one item for each of `logs`, or no items at all.
     message_format: str | None = None
     logged_format: str | None = None  # for `context["logged"]`
+    # These two tell which parts of the texts are the program's code; see `aggregator.publishing`.
+    own_formats: list[str] = []  # the wordings of its log calls and reports, such as `no chart for …`
+    code_words: list[str] = []  # These words of the messages and the context occur in its source files.
     is_outlined: bool = False  # `select_public` has left out values of these texts.
 
     def check(self) -> Self:
@@ -181,6 +184,8 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
             log_formats=[each and each[: limits.NAME_CHARS] for each in self.align_log_formats()],
             message_format=self.message_format and self.message_format[: limits.NAME_CHARS],
             logged_format=self.logged_format and self.logged_format[: limits.NAME_CHARS],
+            own_formats=[each[: limits.NAME_CHARS] for each in self.own_formats[-limits.OWN_FORMATS :]],
+            code_words=[each[: limits.WORD_CHARS] for each in self.code_words[: limits.CODE_WORDS]],
             id=self.id[: limits.NAME_CHARS],
             log_fields=_cut_fields(self.log_fields, limits.LOG_FIELDS),
             machine_facts=_cut_fields(self.machine_facts, limits.MACHINE_FACTS),

@@ -65,7 +65,12 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     fingerprint = yield from _redact_each(record.fingerprint)
     logs = yield from _redact_each(hide_multiline(record.logs))
     formats: dict[str | None, str | None] = {}
-    for format in {*record.log_formats, record.message_format, record.logged_format}:
+    for format in {
+        *record.log_formats,
+        *record.own_formats,
+        record.message_format,
+        record.logged_format,
+    }:
         formats[format] = format and _redact_name(format)
         yield
     context = yield from redact_context_in_steps(record.context)
@@ -83,6 +88,8 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         log_formats=[formats[each] for each in record.log_formats],
         message_format=formats[record.message_format],
         logged_format=formats[record.logged_format],
+        own_formats=[formats[each] or "" for each in record.own_formats],
+        code_words=[word for word in record.code_words if _redact_name(word) == word],
         log_fields={name: hide_queries(str(text)) for name, text in log_fields.items()},
         machine_facts=select_machine_facts(record.machine_facts),
         package_versions=_redact_versions(record.package_versions),

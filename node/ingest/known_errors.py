@@ -26,7 +26,7 @@ from aggregator.grouping.patterns.statement import read_statement
 from aggregator.grouping.probes import find_freedom
 from aggregator.machines.faults import may_be_evidence
 from aggregator.machines.wordings import FaultKind, match_wording
-from aggregator.records.record import BadRecord, complete, decode_as_sent
+from aggregator.records.record import BadRecord, ErrorRecord, complete, decode_as_sent
 from aggregator.records.severity import severity_of
 from aggregator.signature.cause import find_cause
 from node.clock import Slice
@@ -123,6 +123,10 @@ class Miss(NamedTuple):
     shape: Shape | None = None  # It is set only if the record must be probed.
     # Each key of the shape is followed by keys that add its fixed values, once for each known `Freedom`.
     shape_keys: Sequence[Hashable] = ()
+
+
+def _without_details(record: ErrorRecord) -> ErrorRecord:
+    return replace(record, context={}, logs=[], log_formats=[], own_formats=[], code_words=[])
 
 
 def _check_occurrence(sent: Sent) -> None:
@@ -237,8 +241,8 @@ class KnownErrors:
         try:
             as_sent = decode_as_sent(frame, json=json)
             # Context and logs may be large, and the record may wait.
-            record = replace(complete(as_sent), context={}, logs=[], log_formats=[])
-            as_sent = replace(as_sent, context={}, logs=[], log_formats=[]) if miss.shape else record
+            record = _without_details(complete(as_sent))
+            as_sent = _without_details(as_sent) if miss.shape else record
             severity = sent.severity or severity_of(record)
             yield
             signed, statement = yield from read_statement(

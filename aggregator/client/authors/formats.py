@@ -70,24 +70,31 @@ def _find_package(file: str) -> list[str]:
     return [file]
 
 
-def find_format(
-    message: object, pathname: str, depth: int = 1, frame: FrameType | None = None
-) -> str | None:
-    """Return the format string of the running log call, or None if the program itself makes the call.
+def find_author_frame(depth: int = 1, frame: FrameType | None = None) -> FrameType:
+    """Return the frame that makes the running log call.
 
-    The result is empty if `message` is not a literal. `pathname` is the source file that the log record names.
     The search begins at `frame`, or else `depth` frames above this function.
     """
     try:
         frame = frame or sys._getframe(depth)  # pyright: ignore[reportPrivateUsage] - `inspect` is slow to import
     except ValueError:  # The stack is not that deep.
-        return ""
+        frame = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
     while True:
-        code = frame.f_code
-        author = _authors.get(code.co_filename) or _find_author(code.co_filename)
-        if author is not _FORWARDER or (outer := frame.f_back) is None:
-            break
+        file = frame.f_code.co_filename
+        if (_authors.get(file) or _find_author(file)) is not _FORWARDER or (
+            outer := frame.f_back
+        ) is None:
+            return frame
         frame = outer
+
+
+def find_format(message: object, pathname: str, frame: FrameType) -> str | None:
+    """Return the format string of the log call in `frame`, or None if the program itself makes the call.
+
+    The result is empty if `message` is not a literal. `pathname` is the source file that the log record names.
+    """
+    code = frame.f_code
+    author = _authors.get(code.co_filename) or _find_author(code.co_filename)
     if author is not _DEPENDENCY:
         # The program may only pass a record on, perhaps from another process.
         is_passed_on = pathname is not code.co_filename and _find_author(str(pathname)) is _DEPENDENCY

@@ -20,7 +20,7 @@ import sys
 import time
 from types import FunctionType
 
-from aggregator.client.authors.formats import find_format
+from aggregator.client.authors.formats import find_author_frame, find_format
 from aggregator.client.capture import LINE_CHARS, LogLine
 from aggregator.client.hosts.forks import notice_fork
 from aggregator.client.ignored import is_complaint
@@ -126,8 +126,9 @@ class Loggers:
                 if record.levelno >= logging.INFO:
                     self._keep_structlog_line(call, text, given.levelname, record.name)
             else:
-                template = find_format(given.msg, record.pathname, depth=4)
-                line = LogLine(record.created, given.levelname, record.name, text, template)
+                author = find_author_frame(depth=4)
+                template = find_format(given.msg, record.pathname, author)
+                line = LogLine(record.created, given.levelname, record.name, text, template, author)
                 self._log.append(line, find_exception(given.exc_info, line.text))
             if given.error and not self._is_noise(given.error, text):
                 self._errors.report(_read_record(given.error, record, text))
@@ -154,8 +155,9 @@ class Loggers:
         emit = module.Handler.emit
 
         def emit_record(handler: Any, record: Any, *args: Any) -> None:
-            is_wanted = record["level"].no >= logging.INFO and self._hooks.is_set("logging")
-            sinks, is_first = _choose_loguru_sinks(handler, is_wanted)
+            sinks, is_first = (handler,), False
+            if record["level"].no >= logging.INFO and self._hooks.is_set("logging"):
+                sinks, is_first = _choose_loguru_sinks(handler)
             given, end_writing = record.get("message"), None
             if is_first and record["level"].no >= logging.ERROR:
                 end_writing = self._errors.note_writing(lambda: (str(given), str(record.get("message"))))
@@ -176,9 +178,11 @@ class Loggers:
 
     def _on_loguru_record(self, record: Any, given: str) -> None:
         text = choose_text(given, record.get("message"))
-        if self._log.length:
-            with contextlib.suppress(Exception):  # The program must be able to log.
+        try:
+            if self._log.length:
                 self._keep_loguru_line(record, text)
+        except Exception:  # noqa: S110 - The program must be able to log, and `suppress` slows down every line.
+            pass
         if record["level"].no >= logging.ERROR:
             with contextlib.suppress(Exception):
                 self._errors.report(_read_loguru_record(record, given, text))
@@ -190,11 +194,11 @@ class Loggers:
         if "structlog" in sys.modules and (call := find_structlog_call(depth=5)):
             self._keep_structlog_line(call, text, level)
             return
-        file = record["file"].path
-        template = find_format(record.get("template"), file, depth=5)
+        file, author = record["file"].path, find_author_frame(depth=5)
+        template = find_format(record.get("template"), file, author)
         if template == "" and "template" not in record:
-            template = find_format(_read_loguru_call().get("message"), file, depth=5)
-        line = LogLine(time.time(), level, logger, text, template)
+            template = find_format(_read_loguru_call().get("message"), file, author)
+        line = LogLine(time.time(), level, logger, text, template, author)
         self._log.append(line, find_exception(record["exception"], line.text))
 
     def hook_structlog(self, output: Any) -> None:
@@ -266,21 +270,21 @@ def _read_record(given: logging.LogRecord, handled: logging.LogRecord, text: str
     return LogCall(text, template, exc_info, given.args, fields)
 
 
-def _choose_loguru_sinks(handler: Any, is_wanted: bool) -> tuple[Sequence[Any], bool]:
+def _choose_loguru_sinks(handler: Any) -> tuple[Sequence[Any], bool]:
     """Return the handlers that get the record now, and whether the library should read it afterwards."""
     call = _read_loguru_call()
     if (served := call.get(_SERVED_SINKS)) is not None:
         return () if handler in served else (handler,), False
     sinks = list(getattr(call.get("core"), "handlers", {}).values())
-    if not is_wanted or handler not in sinks:  # Another thread may have removed it meanwhile.
+    if handler not in sinks:  # Another thread may have removed it meanwhile.
         sinks = [handler]
     call[_SERVED_SINKS] = sinks
-    return sinks, is_wanted
+    return sinks, True
 
 
 def _read_loguru_call() -> dict[str, Any]:
     """Return the variables of the function that has made the record. Before loguru 0.8, only it has the template."""
-    frame = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    frame = sys._getframe(2)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
     while frame.f_back is not None and frame.f_code.co_name != "_log":
         frame = frame.f_back
     return frame.f_locals if frame.f_code.co_name == "_log" else {}

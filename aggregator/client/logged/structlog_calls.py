@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import time
 
-from aggregator.client.authors.formats import find_format
+from aggregator.client.authors.formats import find_author_frame, find_format
 from aggregator.client.capture import LogLine, find_caller
 from aggregator.client.logged.masking import is_rendered
 
@@ -22,7 +22,7 @@ _FRAMES = 6  # At most this many frames lie between `_proxy_to_logger` and a hoo
 
 
 def find_structlog_call(depth: int) -> FrameType | None:
-    """Return the frame of `_proxy_to_logger` if it makes the running log call. `depth` is as in `find_format`."""
+    """Return the frame of `_proxy_to_logger` if it makes the running log call. `depth` is as in `find_author_frame`."""
     try:
         frame = sys._getframe(depth)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
     except ValueError:  # The stack is not that deep.
@@ -62,11 +62,14 @@ def read_structlog_line(call: FrameType, rendered: str, level: str, logger: str)
     if text is None:
         return None
     caller = _find_awaiting_caller() or find_caller()
-    template = find_format(event, "", frame=caller)
+    author = find_author_frame(frame=caller)
+    template = find_format(event, "", author)
     if template == "" and call.f_back and call.f_back.f_globals["__name__"].startswith("structlog."):
         # The default logger has filled in its arguments already.
-        template = find_format(call.f_back.f_locals.get("event"), "", frame=caller)
-    return LogLine(time.time(), level, logger or str(caller.f_globals.get("__name__")), text, template)
+        template = find_format(call.f_back.f_locals.get("event"), "", author)
+    return LogLine(
+        time.time(), level, logger or str(caller.f_globals.get("__name__")), text, template, author
+    )
 
 
 def _find_awaiting_caller() -> FrameType | None:

@@ -1,6 +1,7 @@
 """Both wire formats are equivalent, and the node understands the records that the client builds."""
 
 import json
+import sys
 from typing import Any
 
 import pytest
@@ -185,9 +186,11 @@ def test_secret_of_the_environment_leaves_the_process_in_no_field(
     monkeypatch.setenv("DB_PASSWORD", "Summer2026!")  # as `load_dotenv()` does after `install()`
     capture = Capture("id-1", 0.0, "MainThread", "cannot log in with Summer2026!", "LoginError")
     continued = [
-        LogLine(0.0, "INFO", "shop", each, None) for each in ("curl \\", "-d Summer2026! -u a:b")
+        LogLine(0.0, "INFO", "shop", each, None, sys._getframe())
+        for each in ("curl \\", "-d Summer2026! -u a:b")
     ]
-    capture.logs = ["connect('app', 'Summer2026!')", *continued]
+    capture.logs = continued
+    capture.stack_trace = ["connect('app', 'Summer2026!')"]
     capture.context = {"arguments": ["app", "Summer2026!"]}
     sent = builder.record(capture)
     assert sent["message"] == "cannot log in with [redacted]"

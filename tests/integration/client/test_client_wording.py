@@ -1,0 +1,45 @@
+"""The library tells the node which parts of a record's texts are code."""
+
+import json
+
+from tests.integration.client.reports import report
+
+PROGRAM = '''
+"""Bills patients such as Ada."""
+import json, loguru, structlog
+log.setLevel("INFO")
+row = json.load(open(sys.path[0] + "/row.json"))  # Okafor is an example.
+STAGES = ("Abrechnung", "Mahnung")
+def say(text):
+    log.info(text)
+log.info("reminding %s about %s", row["name"], row["illness"])
+log.info(
+    f"Befund für {row['name']}: "
+    f"{', '.join([row['illness']])} at {row['dose']:.1f} %, name unknown"
+)
+log.info("entering " + STAGES[0])
+say(row["illness"])
+loguru.logger.info("sink has {}", row["illness"])
+structlog.get_logger().info("checked_in", name=row["name"])
+try:
+    raise LookupError(f"{STAGES[1]} of {row['name']} has failed")
+except LookupError:
+    aggregator.capture(context={"stage": STAGES[0], "illness": row["illness"]})
+aggregator.report(f"no doctor treats {row['illness']}", logs=[])
+'''
+
+
+def test_formats_and_code_words_have_the_code_and_no_values(tmp_path):
+    row = {"name": "Ada Okafor", "illness": "asthma", "dose": 2.5}
+    (tmp_path / "row.json").write_text(json.dumps(row))
+    captured, reported = report(tmp_path, PROGRAM, AGGREGATOR_TAGS="run=sweep-Q7x")
+    assert captured["own_formats"] == [
+        "reminding … about …",
+        "Befund für …: … at … %, name unknown",
+        "entering Abrechnung",
+        "sink has …",
+        "checked_in",
+    ]
+    assert {"Abrechnung", "Mahnung", "stage", "sweep", "Q7x"} <= set(captured["code_words"])
+    assert {"Ada", "Okafor", "asthma"}.isdisjoint(captured["code_words"])
+    assert reported["own_formats"] == ["no doctor treats …"]

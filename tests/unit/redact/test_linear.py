@@ -14,6 +14,7 @@ import pytest
 
 from aggregator.base import limits
 from aggregator.issues.text import render
+from aggregator.publishing.text import Reducer
 from aggregator.pulls.fix import Checkout, find_needed_modules
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
@@ -47,6 +48,7 @@ MODULES = modules_of(
     "aggregator.reporters.python_names",
 )
 FIXERS = modules_of("aggregator.pulls.fix", "aggregator.pulls.fixers")
+PUBLISHING = modules_of("aggregator.publishing")
 SIZE = 8_192
 # a text that is eight times as long takes 8 times the time if that is linear, and 64 times if it is quadratic
 TIMES = 8
@@ -104,10 +106,11 @@ def hide_keys_in(text: str) -> list[str]:
         (mask_sql, "SELECT params: [] ", SIZE),
         (hide_quoted_values, "'/a?b=1 ", SIZE),
         (hide_quoted_values, "Command # 1 (SET a\n", SIZE),
+        (Reducer().reduce, '\'a "the b of c" 1 ', SIZE),
     ],
     ids=[
         *("headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote", "SQL"),
-        *("queries", "pipelines"),
+        *("queries", "pipelines", "published text"),
     ],
 )
 @pytest.mark.slow
@@ -143,7 +146,7 @@ def patterns_of(module: str) -> dict[str, re.Pattern[str]]:
     return patterns
 
 
-@pytest.mark.parametrize("module", MODULES + FIXERS)
+@pytest.mark.parametrize("module", MODULES + FIXERS + PUBLISHING)
 @pytest.mark.slow
 def test_every_expression_takes_linear_time(module: str):
     for name, pattern in patterns_of(module).items():
@@ -171,7 +174,7 @@ def test_no_expression_has_possessive_groups():
 @pytest.mark.long
 def test_every_expression_is_compiled_in_a_variable():
     hidden = re.compile(r"\bre\.(?!compile|escape|Match|Pattern|[A-Z]+\b)\w+\((?!.*re\.escape)")
-    for module in MODULES:
+    for module in MODULES + PUBLISHING:
         path = Path(*module.split("."))
         text = (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).read_text()
         assert not hidden.search(text), f"{module}: compile the expression and give it a name"

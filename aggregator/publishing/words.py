@@ -1,0 +1,119 @@
+"""Decides whether a word or an identifier stays. `before` is the text that precedes it."""
+
+import re
+from collections.abc import Container
+
+from aggregator.publishing.vocabulary import Allowed, is_listed, is_name
+
+_DIGITS = 6  # An identifier with more digits is probably an id.
+
+_BEFORE_SENTENCE = re.compile(r"(?:\A\W*|[\n(]|\\n|[.:!?\]|\-] +)\Z")
+# `Max retries` begins a sentence, but `Max` alone and `Max von Sydow` are names.
+_AFTER_FIRST_WORD = re.compile(r" (?!(?:al|bin|d[aeiou]|de[lnr]|l[ae]|v[ao]n)\b)\W?[a-z\d]")
+_BEFORE_SECRET = re.compile(
+    r"(?i)(?:(?:pass(?:word|wd|phrase|code)|secret)s?|\btoken|\bpin)\b\W*+(?:\w++\W++){0,2}\Z"
+)
+# After these words, an identifier names a part of a program or of a database, as in `no attribute 'total'`.
+_BEFORE_NAME = re.compile(
+    r"(?:\b(?i:attribute|arguments?|class|columns?|constraint(?: failed)?|field|for key|function|import name|method"
+    r"|module|(?:column|field|module) named|option|parameter|property|reading|relation|table|type|variable)"
+    r"|\b(?:COPY|FROM|INTO|JOIN|UPDATE)):? (?:[\w.]++, )*+\Z"
+)
+_NAME = re.compile(r"\A(?!.*\d{5})[A-Za-z_$][\w.$]{0,100}+", re.ASCII)
+_BEFORE_SELECTOR = re.compile(r"(?i)(?:locator|selector)\W{1,3}\Z")
+_SELECTOR = re.compile(
+    r"\A(?!.*\d{5})[a-z]{0,10}+[#.][\w.#\-]{1,100}+", re.ASCII
+)  # of a crawler, such as `div.price`
+_EXCEPTION_TYPE = re.compile(r"[A-Za-z][A-Za-z\d_.]{0,150}(?:Error|Exception|Warning)")
+# The prefixes belong to databases, compilers and Microsoft's services. Any other prefix may begin a customer's number.
+_ERROR_CODE = re.compile(
+    r"(?:ORA|PLS|TNS|SP2|RMAN|DPI|DPY|SQL|HY|PGRST|MY|AMQ|TS|CS|CA|MSB|NU|NETSDK|LNK|AADSTS|IDX|ERR)-?\d{3,6}[A-Z]?"
+    r"|CVE-\d{4}-\d{4,7}|[A-Z]\d{1,5}|[a-z]\d\d?"
+)
+_BEFORE_ERROR_CODE = re.compile(r"(?:\b[Ee]rror(?:[ _]?[Cc]ode)?|(?i:errno|sql ?state))\W{1,4}\Z")
+_ANY_ERROR_CODE = re.compile(r"[A-Z\d]{0,6}-?\d{1,5}[A-Z]?")
+_COUNTRY_PREFIX = re.compile(r"[A-Z]{2}\d++")
+_LONG_NUMBER = re.compile(r"\d{4}")
+_SLASH_OR_DIGIT = re.compile(r"[/\\\d]")
+_CHUNK = re.compile(r"[^\W_]++")
+_PART = re.compile(r"[A-Z]?[a-z]++|[A-Z]+(?![a-z])|[^\W\d_]++")
+_POSSESSIVE = re.compile(r"(?<=\w)'s\Z")
+
+
+def follows_secret(before: str) -> bool:
+    """Whether one of the last three words is `password`, `secret`, `token` or `PIN`."""
+    return bool(_BEFORE_SECRET.search(before))
+
+
+def is_introduced_name(word: str, before: str) -> bool:
+    is_selector = _SELECTOR.fullmatch(word) and _BEFORE_SELECTOR.search(before)
+    return bool(is_selector or (_NAME.fullmatch(word) and _BEFORE_NAME.search(before)))
+
+
+def is_safe_with_capital(word: str) -> bool:
+    """Whether a word may have a capital in the middle of a sentence, as in `503 Service Unavailable`."""
+    is_short_name = (
+        len(word) <= 3 and word.istitle() and is_listed(word, Allowed.JARGON)
+    )  # such as `Xi` or `Isa`
+    return is_listed(word, Allowed.TECHNICAL) and not is_name(word) and not is_short_name
+
+
+def may_keep_word(word: str, before: str, after: str, allowed: Allowed, code: Container[str]) -> bool:
+    word = _POSSESSIVE.sub("", word.replace("\u2019", "'"))
+    if follows_secret(before):
+        if any(map(str.isdigit, word)):
+            return False
+        allowed = min(allowed, Allowed.TECHNICAL)
+    if word in code or (len(word) == 1 and word.isascii()):
+        return True
+    if is_listed(word, allowed):
+        if word.islower() or is_safe_with_capital(word):
+            return True
+        begins_sentence = word == word.capitalize() and bool(_BEFORE_SENTENCE.search(before))
+        return begins_sentence and (not is_name(word) or bool(_AFTER_FIRST_WORD.match(after)))
+    return _names_code(word, before) or _is_known_identifier(word, allowed, code)
+
+
+def _names_code(word: str, before: str) -> bool:
+    """Whether the form or the place of a word shows that it is a type, an error code or a qualified column."""
+    if _EXCEPTION_TYPE.fullmatch(word) or _ERROR_CODE.fullmatch(word):
+        return True
+    if _ANY_ERROR_CODE.fullmatch(word) and _BEFORE_ERROR_CODE.search(before):
+        return True
+    return ("." in word or "_" in word) and is_introduced_name(word, before)
+
+
+def _has_number(word: str, code: Container[str]) -> bool:
+    chunks = (each for each in _CHUNK.findall(word) if _LONG_NUMBER.search(each))
+    return not all(each in code or is_listed(each, Allowed.JARGON) for each in chunks)
+
+
+def _is_known_identifier(word: str, allowed: Allowed, code: Container[str]) -> bool:
+    """An identifier stays if its parts do, as in `chargeCard`, `rank0` or `/dev/shm`.
+
+    A path, and a word with digits, may be a login or a password. Their parts must therefore be technical terms.
+    """
+    if word.isalpha() and len(_PART.findall(word)) == 1:
+        return False
+    # `GB82` and `PAT-48213` are ids, although `checkpoint-12000` may stay.
+    may_be_id = allowed is Allowed.JARGON or not word.islower()
+    if _COUNTRY_PREFIX.fullmatch(word) or (may_be_id and _has_number(word, code)):
+        return False
+    if allowed is Allowed.JARGON or _SLASH_OR_DIGIT.search(word):
+        allowed = Allowed.TECHNICAL
+    chunks = _CHUNK.findall(word)
+    unknown = " ".join(
+        each for each in chunks if each not in code and not is_listed(each, Allowed.JARGON)
+    )
+    parts = [
+        part
+        for part in _PART.findall(unknown)
+        if part not in code and not (len(part) == 1 and part.isascii())
+    ]
+    if sum(map(str.isdigit, unknown)) > _DIGITS or not all(is_listed(part, allowed) for part in parts):
+        return False
+    # `page_size` is an identifier, but `mark.long`, `mark7` and `/home/mark` have a login. `a7f3` has no word at all.
+    names = [part for part in parts if is_name(part)]
+    if any("/" in word or not is_listed(name, Allowed.TECHNICAL) for name in names):
+        return False
+    return len(names) < len(parts) or len(unknown.split()) < len(chunks)

@@ -158,4 +158,17 @@ PUBLIC_OF_SENTRY = _WITH_STACK_TRACE | {
     *("route", "task", "taskid", "runtime", "system", "browser", "sdk", "version"),
 }
 PUBLIC_OF_REPORT = _WITH_STACK_TRACE | {"crumb", "order", "fingerprint"}
-PUBLIC_OF_LIBRARY = PUBLIC_OF_REPORT | {"argv", "tag", "variable"}
+PUBLIC_OF_LIBRARY = PUBLIC_OF_REPORT | {"argv", "tag"}
+# These markers are in public fields, but an issue leaves them out as values.
+VALUES = {
+    "logged",
+    "logger",
+    "category",
+    "crumb",
+    "program",
+    "tag",
+    "taskid",
+    "system",
+    "browser",
+    "sdk",
+}

@@ -15,8 +15,7 @@ from aggregator.output.http_status import find_status
 from aggregator.records.breadcrumbs import LINE_HEAD, outline_query, outline_request
 from aggregator.records.record import MESSAGE, ErrorRecord
 from aggregator.records.sentry_message import GAP
-
-OMITTED = "…"
+from aggregator.redact.gaps import OMITTED
 
 # Each name also covers the loggers below it.
 _LOGGERS = (
@@ -53,7 +52,7 @@ _SQL = re.compile(
 
 
 def outline_dependency_logs(record: ErrorRecord) -> ErrorRecord:
-    """Return the record without the values that dependencies have logged. `is_outlined` says whether it had any."""
+    """Return the record without the values that dependencies have logged."""
     message, context = outline_message(record), dict(record.context)
     if isinstance(context.get("logged"), str):
         context["logged"] = outline_logged(record)
@@ -75,7 +74,6 @@ def outline_dependency_logs(record: ErrorRecord) -> ErrorRecord:
         logs=logs,
         log_formats=[],
         fingerprint=fingerprint,
-        is_outlined=True,
     )
 
 

@@ -5,6 +5,7 @@ model's provider. So this module lists the fields that may leave, and withholds 
 an SDK adds in the future. It reads stored records, so it also covers the samples of earlier releases.
 
 A record that a program has sent to our own socket keeps its context, because the program chose that context.
+`aggregator.publishing` then leaves the values out of all that this module selects.
 
 Only Python's SDK distinguishes a route from a path. A route from another SDK is therefore published only if it has a
 placeholder, as in `/users/:name`.
@@ -14,16 +15,19 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+from msgspec.structs import replace
+
 from aggregator.output.pretty import drop_values
 from aggregator.records.breadcrumbs import outline_breadcrumb, outline_span_name
 from aggregator.records.dependency_logs import outline_dependency_logs
 from aggregator.records.facts import select_machine_facts, select_versions
 from aggregator.records.fields import Map, as_map, drop_empty
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import mask_sql_values
-from aggregator.records.variables import OWN_LIBRARY, withhold_variables
 from aggregator.redact import REDACTED, hide_quoted_values
 from aggregator.redact.call_log import hide_call_log
+
+OWN_LIBRARY = "error-aggregator "  # Its version follows.
 
 # The node makes these records itself: the first part of their fingerprint, and their field in the context.
 _NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job", "machine-fault": "machine_fault"}
@@ -47,11 +51,11 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     logs = map(outline_breadcrumb, record.logs) if is_sdk else record.logs
     logs = _hide_across_lines(list(logs))
     # Quoted values are masked here already, because the rules may not recognise a text that a reader has shortened.
-    public = ErrorRecord(
+    return ErrorRecord(
         message=hide_quoted_values(record.message),
         messages=list(map(hide_quoted_values, record.messages)),
         type=record.type,
-        exceptions=record.exceptions,
+        exceptions=_withhold_variables(record),
         logs=list(map(hide_quoted_values, logs)),
         severity=record.severity,
         service=record.service,
@@ -67,9 +71,18 @@ def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
         context=_select_context(record.context) if is_sdk else record.context,
         machine_facts=select_machine_facts(record.machine_facts),
         package_versions=select_versions(record.package_versions),
-        is_outlined=record.is_outlined,
     )
-    return withhold_variables(public, allowed=False)
+
+
+def _withhold_variables(record: ErrorRecord) -> list[ExceptionInfo]:
+    """The lines around an SDK's frame stay behind, too, because they include constants outside the failing function."""
+    is_own = str(record.context.get("library")).startswith(OWN_LIBRARY)
+
+    def withhold(frame: Frame) -> Frame:
+        frame = replace(frame, variables={})
+        return frame if is_own else replace(frame, snippet=(), snippet_start=0)
+
+    return [replace(each, frames=list(map(withhold, each.frames))) for each in record.exceptions]
 
 
 def _hide_across_lines(lines: list[str]) -> list[str]:
@@ -83,10 +96,15 @@ def is_from_sdk(record: ErrorRecord) -> bool:
     library = str(record.context.get("library"))
     if library.startswith(("sentry.", OWN_LIBRARY)):
         return not library.startswith(OWN_LIBRARY)
-    if record.fingerprint and _NODE_RECORDS.get(record.fingerprint[0]) in record.context:
+    if is_from_node(record):
         return False
     sender = as_map(record.context.get("sender"))  # The node writes it when it stores a record.
     return bool(sender) and _OWN_ENTRANCES.isdisjoint(sender)
+
+
+def is_from_node(record: ErrorRecord) -> bool:
+    """Whether a node has made the record, about a CI job, a missed run or its own machine."""
+    return bool(record.fingerprint) and _NODE_RECORDS.get(record.fingerprint[0]) in record.context
 
 
 def _select_context(context: Map) -> dict[str, Any]:

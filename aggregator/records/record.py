@@ -150,7 +150,6 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     # These two tell which parts of the texts are the program's code; see `aggregator.publishing`.
     own_formats: list[str] = []  # the wordings of its log calls and reports, such as `no chart for …`
     code_words: list[str] = []  # These words of the messages and the context occur in its source files.
-    is_outlined: bool = False  # `select_public` has left out values of these texts.
 
     def check(self) -> Self:
         _Common.check(self)

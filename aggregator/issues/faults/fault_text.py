@@ -8,6 +8,7 @@ from aggregator.counts.summary import FAULT_KEY
 from aggregator.issues.bundles import Bundle, Related
 from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.machines.wordings import FULL_PERCENT, FaultKind
+from aggregator.publishing.records import publish_record, publish_title
 from aggregator.records.fields import as_map
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
@@ -74,7 +75,7 @@ def _describe_evidence(record: ErrorRecord | None, is_outage: bool) -> str:
 
 
 def describe_new_evidence(record: ErrorRecord) -> str:
-    return f"The new evidence is: {inline(redact_strictly(record.message))}"
+    return f"The new evidence is: {inline(redact_strictly(publish_record(record, everything=False).message))}"
 
 
 def _write_start(held: Sequence[Related]) -> str:
@@ -86,7 +87,8 @@ def _write_held(held: Sequence[Related]) -> str:
     if not held:
         return f"{_write_start(held)}\nNo other error is held because of this fault.\n{_END}"
     lines = [
-        f"- `{each.group[:SHORT_NAME]}` {inline(redact_strictly(each.title))}" for each in held[:LISTED]
+        f"- `{each.group[:SHORT_NAME]}` {inline(redact_strictly(publish_title(each.title, None)))}"
+        for each in held[:LISTED]
     ]
     if held[LISTED:]:
         lines.append(f"- and {len(held) - LISTED:,} more")

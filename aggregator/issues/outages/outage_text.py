@@ -4,8 +4,10 @@ from collections.abc import Sequence
 
 from aggregator.base.steps import finish
 from aggregator.base.text import count_machines, dated_time, join_with_and, plural, word
+from aggregator.counts.summary import FAULT_KEY
 from aggregator.issues.bundles import Bundle
 from aggregator.knowledge.totals import Member
+from aggregator.publishing.records import publish_title
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause
@@ -63,8 +65,11 @@ def _describe_member(member: Member, members: Sequence[Member]) -> str:
     caller = min(
         member.path,
         key=lambda name: sum(name in each.path for each in members),
-        default=member.total.title,
+        default="",
     )
+    if not caller:
+        is_fault = member.total.related_key == FAULT_KEY
+        caller = member.total.title if is_fault else publish_title(member.total.title, None)
     cells = (
         f"`{member.group[:SHORT_NAME]}`",
         word(redact_strictly(caller)),

@@ -157,8 +157,7 @@ def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: flo
         totals = [replace(bundle.total, title=former.title)]
     earlier = [replace(bundle, total=each) for each in totals]
     title = yield from ask(Compute(partial(_choose_title, issue, bundle, earlier, sample, settings)))
-    url = settings.url_of(bundle.repository)
-    body = yield from ask(Compute(partial(_write_body, issue, bundle, sample, now, url)))
+    body = yield from ask(Compute(partial(_write_body, issue, bundle, sample, now, settings)))
     body = with_mute(body, filed.shared.read(kinds.MUTE, bundle.group))
     if len(body) <= issue_status.BODY_CHARS:
         yield from ask(EditIssue(issue.repository, issue.number, body=body, title=title))
@@ -173,17 +172,27 @@ def _choose_title(
 ) -> str | None:
     """None: the title stays. It is a person's unless one of the `earlier` bundles gives it."""
     ours = {heading.title(each, record, settings) for each in earlier for record in (sample, None)}
+    # Up to 0.30.0, a title kept its values.
+    ours |= {
+        heading.format_title(each.total.title, each, record, settings)
+        for each in earlier
+        for record in (sample, None)
+    }
     old, new = _ENDING.sub("", issue.title), heading.title(bundle, sample, settings)
     return new if old in ours and old != new else None
 
 
-def _write_body(issue: Issue, bundle: Bundle, sample: ErrorRecord | None, now: float, url: str) -> str:
-    body = issue.body
+def _write_body(
+    issue: Issue, bundle: Bundle, sample: ErrorRecord | None, now: float, settings: FilingSettings
+) -> str:
+    body, url = issue.body, settings.url_of(bundle.repository)
     # With the former title, the gap would look edited.
-    if gap := find_unedited_gap(issue, bundle.total.title):
-        body = body[: gap.start()] + render.describe_gap(bundle.total.title) + body[gap.end() :]
+    if gap := find_unedited_gap(issue, bundle.total):
+        body = body[: gap.start()] + render.describe_gap(bundle.total) + body[gap.end() :]
     status = issue_status.status_of(bundle, now, issue_status.read_status(body))
     body = keep_newer_note(
         body, issue_status.replace_status(body, status_text.status_line(bundle, status, url))
     )
-    return with_pattern_line(body, write_pattern_line(bundle.pattern, len(bundle.groups), sample))
+    return with_pattern_line(
+        body, write_pattern_line(bundle.pattern, len(bundle.groups), sample, settings.variables)
+    )

@@ -10,9 +10,12 @@ from aggregator.base.steps import finish
 from aggregator.base.text import code_span, truncate
 from aggregator.grouping.patterns.book import find_value
 from aggregator.grouping.patterns.statement import read_statement
-from aggregator.records.dependency_logs import OMITTED
+from aggregator.publishing.records import Publisher
+from aggregator.publishing.vocabulary import Allowed
+from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
+from aggregator.redact.gaps import OMITTED
 from aggregator.signature.values import Q
 from aggregator.state.patterns import VALUE_CHARS, Pattern
 
@@ -36,12 +39,22 @@ def read_shown_pattern(body: str) -> ShownPattern | None:
     return ShownPattern(found[1], int(found[2]), bool(found[3])) if found else None
 
 
-def write_pattern_line(pattern: Pattern | None, groups: int, sample: ErrorRecord | None) -> str:
+def write_pattern_line(
+    pattern: Pattern | None, groups: int, sample: ErrorRecord | None, everything: bool
+) -> str:
+    """`everything` is the setting `filing.variables`. Without it, a value is listed only if it is code or jargon."""
     if pattern is None:
         return ""
-    text = truncate(redact_strictly(pattern.text.replace(Q, "'…'").replace("\n", " / ")), TEXT_BYTES)
-    sentences = [f"**Pattern:** {code_span(text)}."]
-    if values := _find_public_values(pattern, sample):
+    text = redact_strictly(pattern.text.replace(Q, "'…'"))
+    values = _find_public_values(pattern, sample and select_public(sample, everything=everything))
+    if not everything:
+        publisher = Publisher(sample)
+        text = (
+            publisher.reduce_resembling(text) if pattern.is_learned else text
+        )  # Otherwise a person wrote it.
+        values = [each for each in values if publisher.reducer.reduce(each, Allowed.JARGON) == each]
+    sentences = [f"**Pattern:** {code_span(truncate(text.replace('\n', ' / '), TEXT_BYTES))}."]
+    if values:
         sentences.append(f"Some values: {', '.join(map(code_span, values))}.")
     if pattern.split:
         sentences.append("It was split, so later messages count as separate errors.")

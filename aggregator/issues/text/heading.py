@@ -1,7 +1,7 @@
 """The title, the labels and the assignees of an issue.
 
-The title is the one that `aggregator errors` shows. It is written once, when the issue is created, and belongs to its
-readers from then on. Only a pattern changes it and adds a line (see `pattern_issue`).
+The title is the one that `aggregator errors` shows, without its values. It is written once, when the issue is created,
+and belongs to its readers from then on. Only a pattern changes it and adds a line (see `pattern_issue`).
 
 | variable in the template of a title | value |
 |---|---|
@@ -28,6 +28,7 @@ from aggregator.issues.creating.consent import is_fix_label, may_assign
 from aggregator.issues.faults.fault_text import is_about_fault
 from aggregator.issues.outages.outage_text import name_cause
 from aggregator.issues.task import OWN_LABEL, FilingSettings
+from aggregator.publishing.records import publish_title
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature import sign
@@ -48,7 +49,16 @@ _DANGLING = re.compile(r"(?<!\s)\s++(?:in|on|at|-|:)\s*+\Z|\A\s*+(?:in|on|at|-|:
 
 def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) -> str:
     """The issue's title: one line of at most 256 characters, inert."""
-    kind, message, function = _words(name_cause(bundle, record), record)
+    known = name_cause(bundle, record)
+    is_own = bundle.ci or bundle.job or is_about_fault(bundle)  # A node has worded these titles.
+    return format_title(known if is_own else publish_title(known, record), bundle, record, settings)
+
+
+def format_title(
+    known: str, bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings
+) -> str:
+    """The error's title `known` in the form of the setting `filing.title`."""
+    kind, message, function = _words(known, record)
     services = bundle.total.services
     values = {
         # Strict redaction would take the generated name of a cloud machine for a secret.

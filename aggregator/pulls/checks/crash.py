@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from fnmatch import fnmatchcase
 
 from aggregator.issues.code.built import find_uncompiled
 from aggregator.pulls.fix import Crash, find_file
@@ -22,6 +23,10 @@ _PROPERTY = re.compile(
 _AFTER_DOT = re.compile(r"(?<!\.)\.\s*+((?!\d)[\w$#]+)")
 _COMPUTED = re.compile(r"[\w$)\]]\[(?!\d)")
 _HIDDEN = re.compile(r"\[(?:redacted|email|card|cut)\]|…")
+_WITH_HIDDEN = re.compile(
+    rf"[\w./:-]{{0,200}}(?:{_HIDDEN.pattern}|\[masked\])[\w./-]*+"
+)  # such as `….csv`
+_ANY = "anywords"  # Masking takes it for a plain word.
 
 # The ways in which runners print an exception. NAME stands for its type, and the group is its message.
 _HEADING = r"(?:[\w$<>]{1,80}(?:\.|::|\\)){0,12}NAME(?: \[\w+\])?"
@@ -49,10 +54,20 @@ _BUILT_IN = ("TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIErr
 _MENTION = re.compile(r"^ *+(?:(?:not )?ok \d|# Subtest|[✔✓✖▶●]).*|(?<=\S) ++(?:#|//) .*", re.MULTILINE)
 
 
-def list_crashes(records: Iterable[ErrorRecord]) -> tuple[Crash, ...]:
-    """The exceptions with their causes, because a test of the inner function fails only with the cause."""
+def list_crashes(
+    records: Iterable[ErrorRecord], published: ErrorRecord | None = None
+) -> tuple[Crash, ...]:
+    """The exceptions with their causes, because a test of the inner function fails only with the cause.
+
+    `published` is the only record, as the agent sees it.
+    """
+
+    def make_crash(name: str, record: ErrorRecord, index: int) -> Crash:
+        message, shown = (_first_line(each.message_of(index)) for each in (record, published or record))
+        return Crash(name, message, "" if shown == message else shown)
+
     found = (
-        Crash(name, _first_line(record.message_of(index)))
+        make_crash(name, record, index)
         for record in records
         if any(each.frames for each in record.exceptions)
         for index, each in enumerate(record.exceptions)
@@ -113,15 +128,15 @@ def _read_failing_code(frames: list[Frame], files: Mapping[str, str]) -> str:
     return line if _COMPUTED.search(line) else text
 
 
-def mask_values(message: str) -> str:
+def mask_values(message: str, chars: int = _COMPARED_CHARS) -> str:
     """The words of a message that are the same in each occurrence."""
     bare = _VALUE.sub(" ", _ATTRIBUTE.sub(r"\1", _HINT.sub("", message[:_READ_CHARS])))
-    return " ".join(re.findall(r"\w+", bare))[:_COMPARED_CHARS]
+    return " ".join(re.findall(r"\w+", bare))[:chars]
 
 
 def choose_keyword(crash: Crash) -> str:
     """A text by which the sandbox finds the exception in a long output."""
-    known = _HIDDEN.split(_HINT.sub("", crash.message))[0]
+    known = _HIDDEN.split(_HINT.sub("", crash.published or crash.message))[0]
     phrases = re.findall(r"\w[\w ]+\w", _VALUE.sub("|", known))
     return max(phrases, key=len, default=crash.type)[:_COMPARED_CHARS]
 
@@ -140,8 +155,21 @@ def count_crash(
     messages = _find_messages(crash.type, text, any_runner)
     if (name := _read_property(crash.message)) in properties:
         messages = (each for each in messages if _read_property(each) == name)
-    found = map(mask_values, messages)
-    return sum(each.startswith(wanted) if hidden else each == wanted for each in found)
+    pattern = _make_pattern(crash.published)
+
+    def is_same(message: str) -> bool:
+        found = mask_values(message)
+        if found.startswith(wanted) if hidden else found == wanted:
+            return True
+        return bool(pattern) and fnmatchcase(mask_values(message, _READ_CHARS), pattern)
+
+    return sum(map(is_same, messages))
+
+
+def _make_pattern(published: str) -> str:
+    """The agent cannot know a value that was left out, so its test may have any words in that place."""
+    words = mask_values(_WITH_HIDDEN.sub(_ANY, published), _READ_CHARS)
+    return re.sub(f" ?{_ANY} ?", "*", words)
 
 
 def shows_exactly(crash: Crash, text: str) -> bool:

@@ -14,7 +14,7 @@ from aggregator.base.text import truncate
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.record import failed_job_of, key_line_of
 from aggregator.github.calls import Issue
-from aggregator.issues.text.render import LOG_LINES
+from aggregator.publishing.records import LOG_LINES, publish_record, publish_title
 from aggregator.pulls.agent.guides import describe_guides
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.checks.crash import list_crashes, list_properties
@@ -91,11 +91,16 @@ _EXCEPTION = re.compile(r"\b\w{0,60}(?:Error|Exception): [^`\r\n]+")
 
 
 class Evidence(NamedTuple):
-    """What an engine learns about an error. It has a record or an issue."""
+    """What an engine learns about an error. It has a stored record or an issue."""
 
     record: ErrorRecord | None
     issue: Issue | None = None  # if a person asked for the fix
     failed_fix: dict[str, str] | None = None  # a fixer's change that did not pass its check
+    with_values: bool = False  # the setting `filing.variables`
+
+    def publish(self) -> ErrorRecord | None:
+        """Return the record as the engine may see it."""
+        return self.record and publish_record(self.record, everything=self.with_values)
 
 
 def engine_fix(
@@ -111,7 +116,9 @@ def engine_fix(
     `files` has the texts of the repository. `adopt_explanation` replaces the title when the change is known.
     """
     evidence = record if isinstance(record, Evidence) else Evidence(record)
-    title = f"Fix {sign(evidence.record).title}" if evidence.record else ""
+    title = (
+        f"Fix {publish_title(sign(evidence.record).title, evidence.record)}" if evidence.record else ""
+    )
     if not title and evidence.issue:
         title = f"Fix: {evidence.issue.title}"
     reported = _find_signs(evidence, quoted, files or {})
@@ -130,7 +137,7 @@ def engine_fix(
 
 
 def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord], files: Mapping[str, str]) -> Reported:
-    record, issue, _ = evidence
+    record, issue = evidence.record, evidence.issue
     job = failed_job_of(record) if record else None
     lines = list[str]()
     if record:
@@ -145,10 +152,11 @@ def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord], files: Mappin
     elif issue:
         lines = _EXCEPTION.findall(f"{issue.title}\n{issue.body}")
     errors = list(errors)
+    crashes = list_crashes(errors, evidence.publish() if errors == [record] else None)
     return Reported(
         lines=tuple(line[:_LONGEST] for line in lines[:_NAMES]),
         tests=job.tests if job else (),
-        crashes=list_crashes(errors)[:_NAMES],
+        crashes=crashes[:_NAMES],
         properties=list_properties(errors, files),
         from_ci=job is not None,
         places=_find_places(errors, files),
@@ -189,7 +197,8 @@ def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str], needs_
 
 def describe(record: ErrorRecord | Evidence, test: Command) -> str:
     """The task for the engine. JSON escapes line ends and invisible characters, so no text can look like the task."""
-    sample, issue, failed_fix = record if isinstance(record, Evidence) else Evidence(record)
+    evidence = record if isinstance(record, Evidence) else Evidence(record)
+    sample, issue, failed_fix = evidence.publish(), evidence.issue, evidence.failed_fix
     error: dict[str, Any] = _redact(_describe_record(sample)) if sample else {}
     if issue and not sample:
         # The author of an issue chose its examples, such as the query of a URL that fails.
@@ -216,7 +225,7 @@ def _describe_record(record: ErrorRecord) -> dict[str, Any]:
         }
         for index, exception in enumerate(record.exceptions)
     ]
-    command = record.context.get("command")  # `select_public` has removed it unless the issue shows it.
+    command = record.context.get("command")  # It is missing unless the issue shows it.
     error: dict[str, Any] = {
         "type": record.type_name,
         "message": record.message,

@@ -33,7 +33,6 @@ from aggregator.pulls.fixers import choose_history, find_importers
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
 from aggregator.pulls.proposing import restraint
 from aggregator.pulls.proposing.propose import NO_FIXER, UNFIT, why_wrong
-from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from node.config import SetupError
 from node.config.read_only import resolve_directories
@@ -171,9 +170,7 @@ class Fixing(NamedTuple):
         checks = self.extra or tuple(script("", each) for each in suggestion.scripts)
         if not checks:
             return None, why_unsafe(files.checkout.files, self.repository) or NO_CHECK
-        if evidence.record:
-            shown = select_public(evidence.record, everything=self.with_variables)
-            evidence = evidence._replace(record=shown)
+        evidence = evidence._replace(with_values=self.with_variables)
         quoted = read_errors(evidence.issue) if evidence.issue and not evidence.record else ()
         fix = engine_fix(
             config.engine or agent_command(config.cost_per_attempt),

@@ -46,7 +46,11 @@ def test_type_and_message_must_match_apart_from_values(reported, text, is_same):
 def test_causes_count_and_a_class_of_javascript_may_lose_its_name():
     chain = [ExceptionInfo(name, frames=[Frame(file="a.js")]) for name in ("CartError", "TypeError")]
     record = ErrorRecord(message="a\nmore", messages=["b"], exceptions=chain)
-    assert list_crashes([record]) == (("CartError", "a"), ("Error", "a"), ("TypeError", "b"))
+    assert list_crashes([record]) == (
+        Crash("CartError", "a"),
+        Crash("Error", "a"),
+        Crash("TypeError", "b"),
+    )
     assert not list_crashes([ErrorRecord(message="no stack trace")])
 
 

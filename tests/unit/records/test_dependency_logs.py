@@ -63,7 +63,6 @@ def test_logger_decides_about_a_line_without_a_mark():
         for line, outline in UNMARKED:
             record = ErrorRecord(message="failed", logs=[HEAD + line], context={"library": library})
             assert publish(record).logs == ([HEAD + outline] if outline else [])
-            assert publish(record).is_outlined == (line != outline)
             assert select_public(record, everything=True) == record
 
 

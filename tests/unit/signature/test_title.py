@@ -97,13 +97,13 @@ def test_nodes_that_first_saw_different_occurrences_agree_on_the_title():
 
 def test_later_runs_leave_the_title_of_an_issue_as_it_is():
     desk = Desk(github())
-    desk.see(count=9, title="KeyError: 'price' in cart.total")
+    desk.see(count=9, title="KeyError: no price in cart.total")
     desk.file()
     desk.world.now += 7_200
-    desk.see(count=90, title="KeyError: 'count' in cart.total")
+    desk.see(count=90, title="KeyError: no count in cart.total")
     desk.file()
     assert desk.github.calls.count("EditIssue") == 1
-    assert desk.github.issues[1].issue.title.startswith("KeyError: 'price'")
+    assert desk.github.issues[1].issue.title.startswith("KeyError: no price")
 
 
 def test_secret_in_a_name_reaches_neither_a_title_nor_a_pattern():

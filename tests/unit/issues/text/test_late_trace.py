@@ -164,7 +164,8 @@ def test_sample_of_another_repository_is_not_sought():
         ("sentry.python 2.40.0", False, False),
         (None, False, False),
         ("sentry.python 2.40.0", True, True),
-        ("error-aggregator 0.2.0", False, True),
+        ("error-aggregator 0.2.0", False, False),
+        ("error-aggregator 0.2.0", True, True),
     ],
 )
 def test_new_and_late_traces_show_variables_only_with_consent(library, allowed, is_shown):

@@ -121,8 +121,9 @@ def test_a_body_names_the_request_and_the_job_that_failed():
     )
     _, error, *sections = written(record=record).split("\n\n")
     assert "    charge(card)\nrequest: GET /orders/<id> → 500\ntask: send_invoice (7f3a)\n" in error
-    assert "      card = None" in "".join(sections)
-    assert "card = None" not in written(record=record, stack_trace=False)
+    assert "card = None" not in "".join(sections)
+    assert "      card = None" in written(record=record, variables=True)
+    assert "card = None" not in written(record=record, stack_trace=False, variables=True)
 
 
 def test_unusual_requests_and_jobs_are_shown_as_far_as_they_can_be_read():
@@ -368,7 +369,7 @@ def title_of(known: str, record: ErrorRecord | None, template: str = SETTINGS.ti
     [
         *(
             "ValueError: order <n> has no owner in db.get",
-            "KeyError: 'price' in cart.total",
+            "KeyError: 'bf16' in cart.total",
             "E: broken",
         ),
         *(

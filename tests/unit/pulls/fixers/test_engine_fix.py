@@ -2,7 +2,7 @@
 
 import json
 
-from aggregator.pulls.fixers.engine import describe, engine_fix
+from aggregator.pulls.fixers.engine import Evidence, describe, engine_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 
 RECORD = ErrorRecord(
@@ -50,7 +50,8 @@ def test_task_has_line_numbers_the_command_and_the_innermost_variables():
         exceptions=[ExceptionInfo("E", frames=frames)],
         context={"command": "python till.py 3"},
     )
-    task = describe(record, RUN_TESTS)
+    assert '"text"' not in describe(record, RUN_TESTS)
+    task = describe(Evidence(record, with_values=True), RUN_TESTS)
     for expected in ("tokens.py:2 in", '"command": "python till.py 3"', '''"text": "'3'"'''):
         assert expected in task
 

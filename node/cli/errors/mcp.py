@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from aggregator import __version__
 from aggregator.base.text import restore
+from aggregator.publishing.records import Publisher, publish_record
 from aggregator.records.dependency_logs import outline_message
-from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import hide_quoted_values
 from aggregator.search.filters import ERROR_FILTERS
@@ -261,7 +261,7 @@ class Tools:
             if step == "fingerprint":
                 record = msgspec.convert(detail.records[0], ErrorRecord)
                 text = ", ".join(
-                    select_public(record, everything=self._may_show_everything()).fingerprint
+                    publish_record(record, everything=self._may_show_everything()).fingerprint
                 )
             steps.append((step, show_title(text) if step == "title" else text))
         return explained_text(replace(explained, steps=steps))
@@ -273,7 +273,7 @@ class Tools:
                 "name": row.outage if row.outage and row.members > 1 else row.signature,
                 "title": show_title(row.title),
                 "times" if row.exact else "times_at_most": row.matched,
-                **_describe_matches(row, everything=self._may_show_everything()),
+                **self._describe_matches(row),
                 **({"at_least": True} if row.at_least else {}),
                 "severity": row.severity,
                 "trend": change_text(row),
@@ -288,6 +288,24 @@ class Tools:
         note = {} if found.total else {"note": explain_no_match(wanted, found)}
         note |= {"missing": missing} if (missing := reach_text(found.reach)) else {}
         return format_json({"total": found.total, "page": wanted.page, "errors": rows, **note}, -1)
+
+    def _describe_matches(self, row: ErrorRow) -> dict[str, object]:
+        found = row.occurrences[:FOUND]
+        if not self._may_show_everything():
+            found = [_outline_occurrence(each, row.title) for each in found]
+            if any(each.logged for each in found):
+                found = self._reduce_logged(found, row.signature)
+        rows = [
+            {"name": each.name, "at": each.at, "message": hide_quoted_values(message_text(each))}
+            for each in found
+        ]
+        return {"matching": kept_text(row), "occurrences": rows} if row.kept_matching else {}
+
+    def _reduce_logged(self, found: list[OccurrenceRow], name: str) -> list[OccurrenceRow]:
+        """The error's sample tells where the sentences that were logged with its exception have their gaps."""
+        records = self._cli.node.show(name, brief=True).records
+        publisher = Publisher(msgspec.convert(records[0], ErrorRecord) if records else None)
+        return [replace(each, logged=publisher.reduce_logged(each.logged)) for each in found]
 
 
 def _hide_quoted_steps(steps: list[tuple[str, str]]) -> Iterator[tuple[str, str]]:
@@ -320,17 +338,6 @@ def _outline_steps(steps: list[tuple[str, str]], record: ErrorRecord) -> list[tu
 def _outline_occurrence(row: OccurrenceRow, title: str) -> OccurrenceRow:
     message = row.message if row.is_message_public else restore(title)
     return replace(row, message=message, logged=row.logged if row.is_logged_public else "")
-
-
-def _describe_matches(row: ErrorRow, *, everything: bool) -> dict[str, object]:
-    found = row.occurrences[:FOUND]
-    if not everything:
-        found = [_outline_occurrence(each, row.title) for each in found]
-    rows = [
-        {"name": each.name, "at": each.at, "message": hide_quoted_values(message_text(each))}
-        for each in found
-    ]
-    return {"matching": kept_text(row), "occurrences": rows} if row.kept_matching else {}
 
 
 def as_data(read: Callable[[], str]) -> str:

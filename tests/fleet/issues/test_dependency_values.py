@@ -5,7 +5,6 @@ import sys
 import msgspec
 
 from aggregator.pulls.fixers.engine import describe
-from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from node.cli.command import Cli
 from node.cli.errors.detail import detail_text
@@ -50,7 +49,7 @@ def test_value_that_a_dependency_logs_takes_no_way_out_of_the_fleet(start, shop,
     eventually(lambda: len(shop.issues()) == 2, "the issues")
     eventually(lambda: "gave up on" in chat.read_text(), "the notification")
     for issue in shop.issues():
-        for part in ("root: opening early\n", "root: gave up on …\n", "own_code"):
+        for part in ("root: opening early\n", "root: gave up on …\n", "aggregator show"):
             assert part in issue["body"]
     published = [chat.read_text(), shop.issues()]
 
@@ -66,7 +65,7 @@ def test_value_that_a_dependency_logs_takes_no_way_out_of_the_fleet(start, shop,
         (found,) = node.cli("errors", record.id)
         assert "opening early" in detail_text(cli.node.show(found["occurrences"][0]["name"]))
         published += tools.show_error(name), tools.explain_error(name), tools.search_errors(record.id)
-        published.append(describe(select_public(record, everything=False), ("pytest",)))
+        published.append(describe(record, ("pytest",)))
 
     name = node.cli("merge", "--like", "gave up on *")["pattern"]["name"]
     published += tools.show_error(name), tools.explain_error(name), node.cli("preview", name)

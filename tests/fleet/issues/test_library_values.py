@@ -9,7 +9,6 @@ import msgspec
 import pytest
 
 from aggregator.pulls.fixers.engine import describe
-from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from node.cli.command import Cli
 from node.cli.errors.mcp import Tools
@@ -20,7 +19,8 @@ from tests.fleet.shop import eventually
 
 PROGRAM = Path(__file__).with_name("library_failures.py")
 IN_BREADCRUMBS = {"key", "cached", "outgoing", "argument"}
-# For each type of error: the markers of its message that leave the fleet, and those that stay in it.
+# Each type of error has these markers in its message. An issue has none of them.
+# An MCP client gets the first set, which libraries have not quoted from a request or an input.
 MARKERS = {
     "HTTPError": ({"path"}, {"query"}),
     "ConnectionError": ({"path"}, {"query"}),
@@ -37,7 +37,7 @@ def find_markers(*texts):
 
 
 @pytest.mark.long
-def test_only_the_failed_path_and_command_line_leave_the_fleet(start, shop, tmp_path):
+def test_only_mcp_gets_the_failed_path_and_command_line(start, shop, tmp_path):
     told = tmp_path / "told"
     told.touch()
     notify = {"notify.command": ["sh", "-c", f"cat >> {told}"], "notify.interval": "10ms"}
@@ -57,7 +57,7 @@ def test_only_the_failed_path_and_command_line_leave_the_fleet(start, shop, tmp_
         name, kind = row["signature"], row["title"].partition(":")[0]
         public, private = MARKERS[kind]
         (issue,) = (each for each in shop.issues() if each["title"].startswith(kind))
-        assert find_markers(issue["title"], issue["body"]) == public
+        assert find_markers(issue["title"], issue["body"]) == set()
         assert "INFO redis: SET\n" in issue["body"]
         assert re.search(
             r"httplib: GET http://localhost:\d+ 404\n.* INFO subprocess: true\n", issue["body"]
@@ -66,7 +66,7 @@ def test_only_the_failed_path_and_command_line_leave_the_fleet(start, shop, tmp_
         record = msgspec.convert(cli.node.show(name).records[0], ErrorRecord)
         assert find_markers(record.message) == public | private
         assert find_markers(*record.logs) >= IN_BREADCRUMBS
-        assert find_markers(describe(select_public(record, everything=False), ("pytest",))) == public
+        assert find_markers(describe(record, ("pytest",))) == set()
 
         eventually(lambda id=record.id: "occurrences" in tools.search_errors(id), "the occurrence")
         answers = tools.show_error(name), tools.explain_error(name), tools.search_errors(record.id)

@@ -7,6 +7,7 @@ from aggregator.counts.months import Month
 from aggregator.counts.page import Page, PageKey
 from aggregator.counts.sightings import Sighting
 from aggregator.counts.sums import Shares, Sum
+from aggregator.counts.tally import Total
 
 PageRank = tuple[int, bytes]  # see `Page.rank`
 
@@ -17,6 +18,10 @@ class CountArchive:
     def windows(self) -> list[int]:
         """The windows that have pages."""
         return []
+
+    def sample(self, total: Total) -> bytes | None:
+        """The encoded record of one of the samples of these counts, if this node has any."""
+        return None
 
     def page(self, key: PageKey) -> Page | None:
         return None

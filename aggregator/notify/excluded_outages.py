@@ -18,9 +18,11 @@ from aggregator.counts.facets import Facet, count_facets
 from aggregator.issues.life.endings import last_seen
 from aggregator.issues.outages.finding import FEWEST, QUIET
 from aggregator.knowledge.periods import TOGETHER
-from aggregator.knowledge.totals import Knowledge, possible_facets, signatures_of
+from aggregator.knowledge.totals import Knowledge, known_total, possible_facets, signatures_of
 from aggregator.notify.events import FIRST, SERVICES, Event, harmless, with_facets
-from aggregator.state import SharedState, canonical, kinds
+from aggregator.notify.titles import write_public_title
+from aggregator.publishing.records import publish_title
+from aggregator.state import canonical, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import PREFIX
 
@@ -131,23 +133,26 @@ def causes_of(signatures: Iterable[str], known: Knowledge) -> set[str]:
     return {kind.cause for error in errors for kind in error.recent if kind.cause}
 
 
-def outage_event(outage: ExcludedOutage, words: str, shared: SharedState, now: float) -> Event:
+def outage_event(outage: ExcludedOutage, words: str, known: Knowledge, now: float) -> Slowly[Event]:
     """`words` name the cause, and are redacted. The event links one of the errors, because the outage has no page."""
-    facets = outage.facets
+    facets, total = outage.facets, (yield from known_total(outage.groups[0], known))
+    title = f"Outage: {words or harmless(min(facets).title)}"
     event = Event(
         kind=FIRST,
         at=rfc3339(now),
         text="",
         reason=Reason.EXCLUDED.name,
         group=outage.groups[0],
-        title=f"Outage: {words or harmless(min(facets).title)}",
+        title=write_public_title(title, outage.groups[0], total, known)
+        if total
+        else publish_title(title, None),
         severity=limits.SEVERITIES[max(each.severity for each in facets)],
         count=facets.total(),
         services=[
             harmless(name) for name in sorted({each.service for each in facets} - {""})[:SERVICES]
         ],
     )
-    event = with_facets(event, facets, shared)
+    event = with_facets(event, facets, known.shared)
     about = ", ".join([event.severity, how_often(event.count), *event.services])
     about += f", in {' and '.join(event.environments)}" if event.environments else ""
     text = f"{plural(len(outage.groups), 'error')} with one cause: {event.title} ({about})"

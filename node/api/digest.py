@@ -27,7 +27,8 @@ from aggregator.notify.digest import (
     measure_activity,
     share_lines,
 )
-from aggregator.notify.events import harmless, page_address, redact_title
+from aggregator.notify.events import harmless, page_address
+from aggregator.notify.titles import redact_title
 from aggregator.schedules.entries import find_job
 from aggregator.schedules.misses import total_of_miss
 from aggregator.state import kinds

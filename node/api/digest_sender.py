@@ -7,18 +7,22 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 import structlog
+from msgspec.structs import replace
 
+from aggregator.base.steps import Slowly
 from aggregator.base.text import rfc3339
 from aggregator.issues.creating.election import ranked
+from aggregator.knowledge.totals import Knowledge, known_total
 from aggregator.notify.digest import PERIODS, find_due_start
 from aggregator.notify.events import DIGEST, Event, EventLine
 from aggregator.notify.routing import GENERAL
+from aggregator.notify.titles import write_public_title
 from aggregator.state import kinds
 from node.api.releases.readiness import why_not_ready
-from node.api.schemas.digest import Digest
+from node.api.schemas.digest import Digest, DigestError
 from node.api.services import Services
 from node.api.words.digest import write_digest
-from node.clock import wait_beat
+from node.clock import run_in_slices, wait_beat
 from node.store import StoreError
 
 LOOK = 10.0  # seconds
@@ -57,6 +61,7 @@ class DigestSender:
         digest = await self._make_digest(f"{now - start:.0f}s")
         self._sent = int(now)
         if choice == "weekly" or not digest.is_quiet:
+            digest = await run_in_slices(_without_values(digest, services.known))
             services.notifier.on_event(_make_event(digest, choice, now))
         await services.state.decide(*kinds.WARNED.change(DIGEST, value=self._sent))
 
@@ -77,6 +82,16 @@ class DigestSender:
         senders = {peer for each in GENERAL for peer in directory.holders(each)}
         rank = ranked(DIGEST, senders).index(self._context.peer)
         return rank * TURN + (PATIENCE if why_not_ready(self._services) else 0.0)
+
+
+def _without_values(digest: Digest, known: Knowledge) -> Slowly[Digest]:
+    """`aggregator digest` shows whole titles, but this digest leaves the fleet."""
+    worst: list[DigestError] = []
+    for error in digest.worst:
+        total = yield from known_total(error.name, known)
+        title = write_public_title(total.title, error.name, total, known) if total else ""
+        worst.append(replace(error, title=title))
+    return replace(digest, worst=worst)
 
 
 def _make_event(digest: Digest, choice: str, now: float) -> Event:

@@ -1,6 +1,7 @@
 """The tables of counts: pages, sums, summaries, history and machines. `store.py` explains operations and queries."""
 # ruff: noqa: S608  # queries are put together from constants
 
+import heapq
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from sqlite3 import Connection
@@ -20,9 +21,11 @@ from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Shares, Sum, machine_id
 from aggregator.counts.tally import Total
 from node.store import month_tables
+from node.store.copies import find_named, name_source
 from node.store.database import StoreError, Trouble
-from node.store.store import Operation, Store
+from node.store.store import Operation, Store, find_sample
 
+SAMPLE_SOURCES = 10  # A pattern may have a thousand sources, and any of their samples will do.
 PAGES = "SELECT peer, incarnation, window, number, sequence, body, signature FROM pages"
 PAGE_KEY = "peer = ? AND incarnation = ? AND window = ? AND number = ?"
 DAYS = "SELECT signature, service, user, day, group_name, total, until, machine_count{} FROM history"
@@ -56,6 +59,12 @@ class StoredCounts(CountArchive):
 
     def windows(self) -> list[int]:
         return self._select(WINDOWS, (), int)
+
+    def sample(self, total: Total) -> bytes | None:
+        sources = heapq.nsmallest(SAMPLE_SOURCES, total.sources, key=lambda source: (source[2], source))
+        names = (*total.preferred, *total.samples, *map(name_source, sources))
+        found = self._read(lambda db: find_named(db, names))
+        return self._read(lambda db: find_sample(db, found[0].id)) if found else None
 
     def page(self, key: PageKey) -> Page | None:
         found = self._select(f"{PAGES} WHERE {PAGE_KEY}", (*key.origin, *key[1:]), _make_page)

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.words import OPEN_END
 from aggregator.search.paste import VALUE, Paste, mask, restore_title
+from aggregator.search.reduced import read_reduced
 from aggregator.state.patterns import Pattern
 
 WHOLE_WORDS = 2  # that a whole message needs beside its values, so `order 48213` is none
@@ -64,6 +65,7 @@ class Ranking:
         self.is_message = (
             paste.is_pasted or ": " in paste.text or max(map(_count_words, readings)) >= least
         )
+        self._reduced = read_reduced(paste)
         self._scores = [Score(0, 0, 0) for _ in paste.messages]
         self._best = [set[str]() for _ in paste.messages]
         self._unranked = set[str]()
@@ -75,6 +77,8 @@ class Ranking:
         for title in titles:
             message = title.partition(": ")[2]
             if self._may_match(restore_title(message.rpartition(" in ")[0] or message)):
+                return True
+            if self._reduced and any(each.may_match(title) for each in self._reduced):
                 return True
         return any(map(self._may_match_line, sampled))
 
@@ -133,7 +137,9 @@ class Ranking:
         return 1 + ("." in place and place.partition(".")[0].casefold() in self._paste.text)
 
     def _may_match_typed(self, line: str) -> bool:
-        return self._may_match(line.partition(": ")[2])
+        return self._may_match(line.partition(": ")[2]) or any(
+            each.may_match(line) for each in self._reduced
+        )
 
     def _may_match(self, message: str) -> bool:
         """Rules out most messages without masking them. Quotes and brackets may hold any words."""
@@ -145,6 +151,20 @@ class Ranking:
         return len(words) >= PART_WORDS and all(map(small.__contains__, words))
 
     def _measure_message(self, line: str, is_placed: bool, is_title: bool) -> tuple[int, ...]:
+        """A paste from an issue may lack words that the error has. Any other paste has all of them."""
+        reduced = (
+            len(each.words) + _count_words(each.kind)
+            for each in self._reduced
+            if (is_placed or len(each.words) >= WHOLE_WORDS)
+            and each.may_match(line)
+            and each.matches(line)
+        )
+        sizes = self._measure_whole(line, is_placed, is_title)
+        if words := max(reduced, default=0):
+            return tuple(max(words, each) for each in sizes or [0] * len(self._best))
+        return sizes
+
+    def _measure_whole(self, line: str, is_placed: bool, is_title: bool) -> tuple[int, ...]:
         kind, _, message = line.partition(": ")
         if not self._may_match(message):
             return ()

@@ -28,7 +28,7 @@ _LOOK_ALIKES = str.maketrans("\u2039\u203a\u02cb", "<>`")
 _ESCAPE = re.compile(r"\\(?=[*_~|\[\]])")  # of Markdown
 _PLACEHOLDER = re.compile(r"<(?:n|q|id|url|email|host|path|time)>|\[(?:redacted|email|card)\]")
 _TOKEN = re.compile(r"[^\W_]++")
-_TYPE = re.compile(r"(?<![\w.])(?:[\w$]{1,60}+\.){0,12}([A-Z]\w{1,80}+|error|panic): ")
+TYPE = re.compile(r"(?<![\w.])(?:[\w$]{1,60}+\.){0,12}([A-Z]\w{1,80}+|error|panic): ")
 _SENTENCE = re.compile(r"""(?<!\w)(["'`])([^"'`\s]{1,200}+ (?:(?!\1).){1,400})\1""")
 _RUBY = re.compile(r":in [`'][^']{1,200}+': ([^\t\n]{1,400}?) \(([A-Z][\w:]{1,80}+)\)")
 _FUNCTION = re.compile(r"(?:\bin [`']?|\bat |[.#>]|::)<?(\w++)")
@@ -48,13 +48,14 @@ class Paste(NamedTuple):
     functions: frozenset[str]  # words that may name one
     names: list[str]  # of errors, patterns and outages, or their beginnings
     logged: str  # the message, if the text is one log line with a time
+    lines: list[str]  # as they were pasted, without colours
 
 
 def is_pasted(text: str) -> bool:
     text = unwrap(text)
     if len(text.split()) > WORDS or _SIGN_OF_PASTE.search(text):
         return True
-    return not text.islower() and not _TYPE.match(text) and bool(read_head(text[:READ]))
+    return not text.islower() and not TYPE.match(text) and bool(read_head(text[:READ]))
 
 
 def restore_title(text: str) -> str:
@@ -87,10 +88,10 @@ def read_paste(given: str) -> Slowly[Paste]:
         messages.append(list(dict.fromkeys(readings)))
     small = text.casefold()
     outages = [PREFIX + digest([cause], HASH_BYTES) for cause in _OUTAGE.findall(small)]
-    names = _keep_ends(outages + (_NAME.findall(small) if is_loose or small.endswith(")") else []))
+    names = keep_ends(outages + (_NAME.findall(small) if is_loose or small.endswith(")") else []))
     logged = read_head(text) if len(lines) == 1 and _TIME.search(text) else None
     functions = frozenset(_FUNCTION.findall(small))
-    return Paste(small, messages, is_loose, functions, names, logged.message if logged else "")
+    return Paste(small, messages, is_loose, functions, names, logged.message if logged else "", lines)
 
 
 def _find_messages(lines: list[str]) -> Slowly[list[str]]:
@@ -103,26 +104,26 @@ def _find_messages(lines: list[str]) -> Slowly[list[str]]:
             messages += [f"{each.type}: {each.message}" for each, _, _ in flatten(finding.trace.raised)]
         elif len(lines) > 1:
             messages.append(finding.message)
-    return _keep_ends(messages)
+    return keep_ends(messages)
 
 
 def _list_parts(text: str, is_loose: bool) -> list[str]:
     """The text, and the parts of it that may be a message. A search box turns a stack trace into one line."""
     if not is_loose:
         return [text]
-    lines = _keep_ends([line for line in text.split("\n") if line[:1].strip()])
+    lines = keep_ends([line for line in text.split("\n") if line[:1].strip()])
     return [
         text,
         *(logged.message if (logged := read_head(line[:READ])) else line for line in lines),
-        *_keep_ends([text[found.start() : found.start() + READ] for found in _TYPE.finditer(text)]),
-        *_keep_ends([f"{kind}: {message}" for message, kind in _RUBY.findall(text)]),
-        *_keep_ends([each for _, each in _SENTENCE.findall(text)]),
+        *keep_ends([text[found.start() : found.start() + READ] for found in TYPE.finditer(text)]),
+        *keep_ends([f"{kind}: {message}" for message, kind in _RUBY.findall(text)]),
+        *keep_ends([each for _, each in _SENTENCE.findall(text)]),
     ]
 
 
 def _read_message(text: str, is_loose: bool) -> list[str]:
     """As a sample would have it, and as a title would."""
-    typed = _TYPE.match(text)
+    typed = TYPE.match(text)
     kind, message = (typed[1], text[typed.end() :]) if typed else ("", text)
     message = make_private(message)
     command = find_command(message)
@@ -133,7 +134,7 @@ def _read_message(text: str, is_loose: bool) -> list[str]:
     return [mask(kind).rstrip() + mask(each) for each in forms]
 
 
-def _keep_ends(texts: list[str]) -> list[str]:
+def keep_ends(texts: list[str]) -> list[str]:
     texts = list(dict.fromkeys(texts))
     del texts[ENDS:-ENDS]
     return texts

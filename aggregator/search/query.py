@@ -49,8 +49,12 @@ def unwrap(text: str) -> str:
 
 
 def read_words(text: str) -> list[str]:
-    """Words and phrases in lower case. Those that are likely to be rare come first."""
+    """Words and phrases in lower case. Those that are likely to be rare come first.
+
+    A word with `…` was copied from an issue, which has left out its value. The error has other text in that place.
+    """
     words = {each[1] or _LINE.sub(r"\1", each[0]) for each in _WORD.finditer(text.casefold())}
+    words = {word for word in words if "…" not in word} or words
     return sorted(words, key=lambda word: (-len(word) - 3 * len(_DIGIT.findall(word)), word))[:COMPARED]
 
 

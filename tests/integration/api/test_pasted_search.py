@@ -6,6 +6,8 @@ import pytest
 
 from aggregator.base.steps import finish
 from aggregator.notify.chat import LOOK_ALIKES
+from aggregator.publishing.records import publish_title
+from aggregator.publishing.text import Reducer
 from aggregator.records.otlp import read_exception
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.records.sentry import read_event
@@ -112,6 +114,42 @@ async def test_title_from_an_issue_or_a_chat_finds_its_error(shop, form):
         shop.fail(n, text.format(kept), sampled=False) for n, (text, kept, _) in enumerate(MESSAGES)
     ]
     await shop.check({form.format(title.translate(LOOK_ALIKES)): [n] for n, title in enumerate(titles)})
+
+
+WITH_VALUES = [
+    "no insurance covers Eve Maria von Thornbury Smith Jones in this region",
+    "no insurance covers Eve Thornbury in any region",
+    "Ada Okafor has not paid",
+    "Okafor",
+    "cannot read data/okafor.csv for 'Ada is away' from https://crm.example/ada",
+    LONG.format("Okafor") + "Ada",
+]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("sampled", [True, False])
+async def test_title_or_trace_without_values_finds_its_error(shop, sampled):
+    expected = {}
+    for number, message in enumerate(WITH_VALUES):
+        title = publish_title(shop.fail(number, message, sampled=sampled), None)
+        assert "…" in title
+        reduced = Reducer().reduce(message)
+        pastes = [
+            title,
+            f"{title}, called by main.run",
+            f"New error: {title} #12".translate(LOOK_ALIKES),
+        ]
+        if sampled or len(message) < 80:
+            pastes.append(TRACE.format(reduced))
+        expected |= {each: [number] for each in pastes if reduced != "…"}
+    await shop.check(
+        expected
+        | {
+            "no insurance covers … in this region": [0],
+            "ShopError: no clinic covers … in cart.total": [],
+        }
+    )
+    assert 3 in [number for number, _ in await shop.found(text="ShopError: … in cart.total")]
 
 
 async def test_errors_with_one_beginning_are_told_apart_as_far_as_their_samples_allow(shop):

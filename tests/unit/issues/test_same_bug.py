@@ -105,6 +105,12 @@ def test_other_file_function_or_message_does_not_match(trace):
         assert not is_named(trace.replace(old, new), trace), new
 
 
+def test_stack_trace_that_was_copied_from_an_issue_matches():
+    stored = PYTHON.replace("parcel 17", "parcel Ada Okafor 7")
+    assert is_named(PYTHON.replace("17", "…"), stored)
+    assert not is_named(PYTHON.replace("17 has no weight", "… has no label"), stored)
+
+
 def test_file_and_function_must_be_in_one_frame():
     swapped = PYTHON.replace("main.py", "?").replace("parcels.py", "main.py").replace("?", "parcels.py")
     assert not is_named(swapped)

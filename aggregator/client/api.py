@@ -77,7 +77,7 @@ def install(
     log_lines          number of recent log lines to send with an error; default 100, at most 1,000
     stack_trace        False: no frames leave the process
     source_lines       False: do not send the three lines before and after the failing line of your own function
-    with_variables     True: also send your own functions' local variables, without secrets.
+    with_variables     True: also send your own functions' local variables, without secrets. Issues omit them.
                        If the program is installed like a library, this applies to the innermost three frames
     env_allow          names of environment variables that may be sent; variables that look like secrets are never sent
     host               a name to send instead of the host name; "pseudonym" generates a stable name

@@ -81,7 +81,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     stack_trace: bool = True
     code_owners: bool = True
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case
-    variables: bool = False  # Issues show all that an SDK has sent, including local variables.
+    variables: bool = False  # Issues show the whole record, with its values and local variables.
     site: str = ""  # `web.url`
     github_site: str = ""  # such as `https://github.com`
     # a paragraph with the team's category and advice, or nothing; it may be slow, so it belongs in a `Compute`

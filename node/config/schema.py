@@ -237,9 +237,9 @@ class Filing(Struct, frozen=True):
     ] = Duration(FILING.update_interval)
     variables: Annotated[
         bool,
-        "Also send local variables, extra data, custom contexts, span attributes and log fields to GitHub, coding "
-        "agents and MCP clients. These values may contain personal data. MCP clients also get an SDK's source lines "
-        "around a failure.",
+        "Send the values of messages, log lines and contexts, and local variables, to GitHub, coding agents and MCP "
+        "clients. These values may contain personal data. Titles and notifications never have them. MCP clients also "
+        "get an SDK's source lines around a failure.",
     ] = FILING.variables
 
     @property

@@ -294,11 +294,12 @@ def _read_loguru_record(record: Any, given: str, text: str) -> LogCall:
     """`text` is the message `given`, as the filters have left it."""
     call = _read_loguru_call()
     template = record.get("template") or call.get("message")
+    arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
     if not isinstance(template, str):
         template = ""
-    elif template == given:  # An f-string is its own template.
-        template = text
-    arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
+    elif template == given or not (arguments or call.get("colors")):
+        # An f-string is its own template. A patcher has masked it before any sink got the message.
+        template = choose_text(template, text)
     fields = {  # They have the names that `logging` gives them.
         "msg": call.get("message"),
         "levelno": record["level"].no,

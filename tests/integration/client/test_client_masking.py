@@ -67,11 +67,16 @@ def test_value_that_a_filter_masks_is_not_sent(tmp_path, code):
 
 
 @pytest.mark.long
-def test_f_string_that_a_sink_masks_is_not_the_fingerprint(tmp_path):
-    (record,) = run_program(tmp_path, """
-        guru.add(io.StringIO(), filter=mask_message)
-        guru.error(f"no chart for {number}")
-    """)  # fmt: skip
+@pytest.mark.parametrize(
+    "setup",
+    [
+        "guru.add(io.StringIO(), filter=mask_message)",
+        "guru.add(io.StringIO()); guru.configure(patcher=mask_message)",
+    ],
+    ids=["filter", "patcher"],
+)
+def test_f_string_that_loguru_masks_is_not_the_fingerprint(tmp_path, setup):
+    (record,) = run_program(tmp_path, setup + '; guru.error(f"no chart for {number}")')
     assert record["fingerprint"][0] == "no chart for [patient]"
 
 

@@ -155,7 +155,7 @@ def count_crash(
     messages = _find_messages(crash.type, text, any_runner)
     if (name := _read_property(crash.message)) in properties:
         messages = (each for each in messages if _read_property(each) == name)
-    pattern = _make_pattern(crash.published)
+    pattern = _make_pattern(crash)
 
     def is_same(message: str) -> bool:
         found = mask_values(message)
@@ -166,10 +166,11 @@ def count_crash(
     return sum(map(is_same, messages))
 
 
-def _make_pattern(published: str) -> str:
+def _make_pattern(crash: Crash) -> str:
     """The agent cannot know a value that was left out, so its test may have any words in that place."""
-    words = mask_values(_WITH_HIDDEN.sub(_ANY, published), _READ_CHARS)
-    return re.sub(f" ?{_ANY} ?", "*", words)
+    words = mask_values(_WITH_HIDDEN.sub(_ANY, crash.published), _READ_CHARS)
+    pattern = re.sub(f" ?{_ANY} ?", "*", words)
+    return pattern if pattern.strip("*") or crash.type not in ("", "Error") else ""
 
 
 def shows_exactly(crash: Crash, text: str) -> bool:

@@ -297,7 +297,9 @@ class Capture:
         # If a dependency has logged the error, one of these two is the format string of its call.
         self.logged_format: str | None = None
         self.message_format: str | None = None
-        self.site: CallSite | None = None  # The program has called `report` here.
+        self.site: CallSite | None = (
+            None  # The program has reported an error here that it did not raise.
+        )
         self.machine_facts: Mapping[str, str] = NO_VARIABLES  # what could not wait for the sender thread
         self.context: Mapping[str, object] = {}
         self.severity: str | None = None

@@ -176,6 +176,8 @@ class Client:
                 ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
                 for each in zip(chain, messages, strict=True)
             ]
+            if exception.__traceback__ is None and is_program_frame(caller := find_caller()):
+                capture.site = caller.f_code, caller.f_lasti
             if will_raise or (place and is_raised_next(exception)):
                 capture.held_since = time.monotonic()
             _measure_disk_if_full(capture, messages)

@@ -1,10 +1,10 @@
 """Collects what a stored record says about its own texts: which words are code, and where the gaps are."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from aggregator.base.steps import finish
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import MESSAGE, ErrorRecord
 from aggregator.redact.gaps import GAP, OMITTED, find_literals, list_words
 from aggregator.signature.commands import find_command
 from aggregator.signature.missing import find_missing, find_missing_in_database
@@ -17,9 +17,18 @@ _PRINTED_FRAME = re.compile(
     r"|^[ \t]++at (?:async |new )?[^\s(]++(?:\([^()\n]*+\)| \([^\s()]++\)|(?<=\d)$)"  # JavaScript, Java and .NET
     r"|(?<![\w./*()\-])[\w./*()\-]++(?:\(0x[^\n]{0,200}+)?\n\t[^\s:]++:\d"  # Go
     r"|(?<!\S)[^\s:]++:\d{1,6}+:in [`'][^'\n]{1,200}+'"  # Ruby
-    r"|^frame #\d++: [^\n]*+",  # C++
+    r"|^frame #\d++: [^\n]*+"  # C++
+    r"|\.[cm]?[jt]sx?:\d++\n[^\n]{1,500}+(?=\n\s*+\^)",  # Node.js prints the failing line above a caret.
     re.MULTILINE,
 )
+# JavaScript's engines and Jinja2 quote the code in these messages, and their frames have no source line.
+_QUOTED_CODE = re.compile(
+    r"(?:ReferenceError|UndefinedError): \S++ is (?:not defined|undefined)"
+    r"|TypeError: [\w$.\[\]()]++ is not (?:a function|a constructor|iterable)"
+    r"|TypeError: Cannot destructure property '\w++' of '[^'\n]++'"
+    r"|Error: Cannot find module '[^'\n]++'"
+)
+_SUBSCRIPT = re.compile(r"""\[(['"])\w++\1\]""")  # Its closing quote would seem to begin a string.
 _ESCAPE = re.compile(r'\\[nt"]')  # JSON and `repr` put a whole stack trace on one line.
 _UNESCAPED = {r"\n": "\n", r"\t": "\t", r"\"": '"'}
 
@@ -28,7 +37,9 @@ def list_code_words(record: ErrorRecord, texts: Iterable[str]) -> frozenset[str]
     """Return the words that are known to be code or settings. `texts` are those that will be published."""
     formats = (*record.own_formats, *record.log_formats, record.message_format, record.logged_format)
     code = [record.type, *record.code_words, *(GAP().sub(" ", each) for each in set(formats) if each)]
-    code += (record.service, record.environment, record.release, str(record.context.get("host")))
+    code += (record.service, record.environment, record.release)
+    if " " not in (host := str(record.context.get("host"))):  # A program may also store a person there.
+        code.append(host)
     for exception in record.exceptions:
         code += (exception.type, exception.module)
         for frame in exception.frames:
@@ -39,10 +50,12 @@ def list_code_words(record: ErrorRecord, texts: Iterable[str]) -> frozenset[str]
 
 
 def _name_subjects(record: ErrorRecord) -> Iterator[str]:
-    """Yield the module, command, column or table after which the error is named."""
+    """Yield the module, command, column, table or variable that the error is about."""
     kinds = [(each.type, each.frames) for each in record.exceptions] or [(record.type, [])]
     for index, (kind, frames) in enumerate(kinds):
         message = record.message_of(index)
+        if quoted := _QUOTED_CODE.match(f"{kind.rpartition('.')[2]}: {message}"):
+            yield quoted[0]
         yield from (
             each.name for each in (find_missing(kind, message, frames), find_command(message)) if each
         )
@@ -57,12 +70,17 @@ def find_message_format(record: ErrorRecord, index: int) -> str:
     """
     frames = record.exceptions[index].frames if index < len(record.exceptions) else ()
     lines = (frames[-1].source, *frames[-1].snippet) if frames else ()
-    formats = [OMITTED.join(format.texts) for line in lines for format in find_formats(line.strip())]
+    statements = (_SUBSCRIPT.sub("[key]", line.strip()) for line in lines)
+    formats = [OMITTED.join(format.texts) for line in statements for format in find_formats(line)]
     # The fingerprint of a log call begins with its format string.
-    formats += [GAP().sub(OMITTED, each) for each in record.fingerprint[:1] if GAP().search(each)]
+    for logged in filter(GAP().search, record.fingerprint[:1]):
+        format = GAP().sub(OMITTED, logged)
+        formats.append(format if list_words(format) else OMITTED)
     message = record.message_of(index)
     whole = [each for each in (*formats, *record.own_formats) if _is_worded_by(message, each)]
-    return choose_format(message, whole)
+    # A format such as `%s: %s` fits any message, so it counts only if a log call or `report` has made the error.
+    is_raised = bool(record.exceptions) and record.exceptions[0].type != MESSAGE
+    return choose_format(message, [each for each in whole if each != OMITTED or not is_raised])
 
 
 def _is_worded_by(text: str, format: str) -> bool:
@@ -70,10 +88,10 @@ def _is_worded_by(text: str, format: str) -> bool:
     return len(find_literals(text, literals)) == len(literals)
 
 
-def choose_format(text: str, formats: Iterable[str]) -> str:
-    """Return the format that explains most of `text`, or an empty text."""
+def choose_format(text: str, formats: Sequence[str]) -> str:
+    """Return the format that explains most of `text`, or an empty text. A format that is only a gap comes last."""
 
     def measure(format: str) -> int:
         return sum(end - start for start, end in find_literals(text, format.split(OMITTED)))
 
-    return max(["", *formats], key=measure)
+    return max([OMITTED if OMITTED in formats else "", *formats], key=measure)

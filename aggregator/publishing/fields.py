@@ -29,6 +29,11 @@ _FACTS = {
         "result": r"exit-code|signal|core-dump|timeout|watchdog|oom-kill|start-limit-hit|resources|protocol",
     }.items()
 }
+# These fields have several words. The program has worded a note, so the words around its values are code.
+_PROSE = {
+    "notes": Allowed.TECHNICAL,
+    **dict.fromkeys(("transaction", "span", "thread"), Allowed.ORDINARY),
+}
 _SETTING = re.compile(r"env\.[A-Z][A-Z\d_]*+")
 _KEY = re.compile(r"\A(?!.*\d{5})[a-z_][\w.\-]{0,60}+", re.ASCII)
 _OWN_FRAMES = re.compile(r"(?:\n  \S+, line \d++, in \S++)*+\Z")
@@ -79,5 +84,5 @@ def _reduce_text(path: str, text: str, reducer: Reducer) -> str:
         name, newline, frames = text.partition("\n")
         if _OWN_FRAMES.match(newline + frames):
             return reducer.reduce(name) + newline + frames
-    allowed = Allowed.ORDINARY if path in ("notes", "transaction", "span", "thread") else Allowed.JARGON
-    return reducer.reduce(text, allowed, label=f"{path.rpartition('.')[2]}: ")
+    # The name explains a figure, as in `step=120000`. With a colon, `type: ada.okafor` would pass for code.
+    return reducer.reduce(text, _PROSE.get(path, Allowed.JARGON), label=f"{path.rpartition('.')[2]}=")

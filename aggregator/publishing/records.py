@@ -111,9 +111,9 @@ class Publisher:
     def reduce_logged(self, text: str) -> str:
         """Reduce the message of a log call."""
         text = redact_strictly(text)
-        formats = (
+        formats = [
             each for each in self._record.own_formats if text.startswith(each.partition(OMITTED)[0][:20])
-        )
+        ]
         return self.reducer.reduce(text, format=choose_format(text, formats))
 
     def reduce_title(self, title: str) -> str:

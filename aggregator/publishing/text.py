@@ -48,7 +48,11 @@ _QUOTED = (
     r"`[^`\n]*+`",
     r"[\u2018\u201c][^\u2018\u2019\u201c\u201d\n]*+[\u2019\u201d]",
 )
+_MONTH = r"(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)[a-z]{0,6}+"
 _KINDS = {
+    # As with digits alone, a date without a time may be a birthday.
+    "date": rf"\b(?:\d\d?[ \-]{_MONTH}[ \-]|{_MONTH} \d\d?, )\d{{4}}\b(?!,? \d\d?:)"
+    r"|(?<=date\()\d{4}, \d\d?, \d\d?(?=\))|(?<=datetime\()\d{4}, \d\d?, \d\d?(?=, 0, 0(?:\)|, tz))",
     "kept": "|".join(_KEPT),
     # The quotes around a failed command's list of arguments enclose further quotes.
     "quoted": rf"""(?<![\w\\])(?!'[\[(]b?')b?(?:{"|".join(_QUOTED)})""",
@@ -81,7 +85,8 @@ class Reducer:
     ) -> str:
         """Return `text` with `…` for each value. `label` is the name of a field, which counts as preceding text."""
         literals = find_literals(text, format.split(OMITTED))
-        edges = [0, *(edge for span in literals for edge in span), len(text)] if literals else []
+        has_gaps = bool(literals) or format == OMITTED
+        edges = [0, *(edge for span in literals for edge in span), len(text)] if has_gaps else []
         # The parts between two edges are gaps and literals in turn.
         levels = [
             allowed if number % 2 else min(allowed, self._rate_gap(text[start:end]))
@@ -100,8 +105,7 @@ class Reducer:
         return _join(text, tokens, shown)
 
     def _rate_gap(self, gap: str) -> Allowed:
-        words = gap.split()
-        if len(words) < 2:
+        if len(gap.split()) < 2:
             return Allowed.JARGON
         words = [word for word in list_words(gap) if word.isalpha()]
         # `chronic kidney disease` is no sentence, because every sentence has a term such as `the`, `is` or `not`.
@@ -149,15 +153,7 @@ class Reducer:
     def _omit_whole_names(self, text: str, tokens: list[re.Match[str]], shown: list[str]) -> None:
         """Omit the listed word in `Harmony Okafor` and in `Ada Driver`. `User` stays in `User Okafor`."""
         for at, (first, second) in enumerate(pairwise(tokens)):
-            is_name_like = first[0].istitle() and second[0].istitle() and second[0][0].isalpha()
-            is_name_like = is_name_like or (
-                first[0].isupper() and second[0].isupper() and second[0].isalpha()
-            )
-            if (
-                not is_name_like
-                or text[first.end() : second.start()] != " "
-                or not first[0][0].isalpha()
-            ):
+            if text[first.end() : second.start()] != " " or not _look_like_name(first[0], second[0]):
                 continue
             is_first_known = (
                 first[0] in self.code or is_safe_with_capital(first[0]) or not first[0].isalpha()
@@ -166,6 +162,12 @@ class Reducer:
                 shown[at] = OMITTED
             if shown[at] == OMITTED and second[0] not in self.code and second[0].lower() != "error":
                 shown[at + 1] = OMITTED
+
+
+def _look_like_name(first: str, second: str) -> bool:
+    is_capitalized = first.istitle() and second.istitle() and second[0].isalpha()
+    is_upper_case = first.isupper() and second.isupper() and second.isalpha()
+    return first[0].isalpha() and (is_capitalized or is_upper_case)
 
 
 def _split(text: str, edges: Iterable[int]) -> list[re.Match[str]]:

@@ -15,9 +15,9 @@ _BEFORE_SECRET = re.compile(
 )
 # After these words, an identifier names a part of a program or of a database, as in `no attribute 'total'`.
 _BEFORE_NAME = re.compile(
-    r"(?:\b(?i:attribute|arguments?|class|columns?|constraint(?: failed)?|field|for key|function|import name|method"
-    r"|module|(?:column|field|module) named|option|parameter|property|reading|relation|table|type|variable)"
-    r"|\b(?:COPY|FROM|INTO|JOIN|UPDATE)):? (?:[\w.]++, )*+\Z"
+    r"(?:\b(?i:attribute|(?<!unrecognized )arguments?|class|columns?|constraint(?: failed)?|field"
+    r"|for key|function|import name|method|module|(?:column|field|module) named|option|parameter|property|reading"
+    r"|relation|table|type|variable)|\b(?:COPY|FROM|INTO|JOIN|UPDATE)):? (?:[\w.]++, )*+\Z"
 )
 _NAME = re.compile(r"\A(?!.*\d{5})[A-Za-z_$][\w.$]{0,100}+", re.ASCII)
 _BEFORE_SELECTOR = re.compile(r"(?i)(?:locator|selector)\W{1,3}\Z")

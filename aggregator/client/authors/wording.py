@@ -27,6 +27,7 @@ _FILE_CHARS = 200_000  # The rest of a longer file counts as no code.
 # Docstrings and comments have examples, such as `Alice`, which are also the names of customers.
 _PROSE = lazy_pattern(r"""(?ms)^[ \t]*+r?("{3}|'{3}).*?(?:\1|\Z)|(?<!\S)#[^\n]*+|\\[nt]""")
 _LETTER = lazy_pattern(r"[^\W\d]")
+_WHOLE_FUNCTION = -1  # in place of the offset of one call
 _SITES_KNOWN = 1_024  # The cache is emptied when it has this many entries.
 
 _literals: dict[tuple[int, int], tuple[tuple[str, ...], CodeType]] = {}
@@ -58,10 +59,16 @@ def find_own_format(text: str, site: CallSite) -> str:
 
     A gap stays if its file has all its words, as in `log.info("entering %s", stage)` with `stage = "billing"`.
     """
-    spans = find_literals(text, _recall_literals(*site))
+    literals = _recall_literals(*site)
+    spans = find_literals(text, literals)
+    # A format without a word, such as `%s: %s`, makes the whole text a gap.
+    if not spans and (
+        not literals or any(map(_LETTER().search, literals)) or not _LETTER().search(text)
+    ):
+        return ""
     parts: list[str] = []
     end = 0
-    for start, stop in (*spans, (len(text), len(text))) if spans else ():
+    for start, stop in (*spans, (len(text), len(text))):
         if gap := text[end:start]:
             is_code = _LETTER().search(gap) and _read_words(site[0].co_filename).issuperset(
                 list_words(gap)
@@ -70,6 +77,12 @@ def find_own_format(text: str, site: CallSite) -> str:
         parts.append(text[start:stop])
         end = stop
     return "".join(parts)
+
+
+def list_wording_methods(kind: type[BaseException]) -> tuple[CallSite, ...]:
+    """Return the methods in which the program's own class of exceptions may word its message."""
+    codes = [getattr(getattr(kind, name), "__code__", None) for name in ("__init__", "__str__")]
+    return tuple((code, _WHOLE_FUNCTION) for code in codes if code and not is_library(code.co_filename))
 
 
 def _recall_literals(code: CodeType, offset: int) -> tuple[str, ...]:
@@ -85,14 +98,14 @@ def _recall_literals(code: CodeType, offset: int) -> tuple[str, ...]:
 def _list_literals(code: CodeType, offset: int) -> tuple[str, ...]:
     """Return the texts among the arguments of a call, split at their gaps. Bytecode needs no parser, and no file."""
     instructions = list(get_instructions(code))
-    call = next(each.positions for each in reversed(instructions) if each.offset <= offset)
+    call = next((each.positions for each in reversed(instructions) if each.offset <= offset), None)
     texts = [
         each.argval
         for each, following in pairwise(instructions)
         if each.opname == "LOAD_CONST"
         and type(each.argval) is str
         and following.argval != "join"
-        and _is_within(each.positions, call)
+        and (offset == _WHOLE_FUNCTION or _is_within(each.positions, call))
     ]
     # A single name is more likely a key, as in `row["name"]`, unless it is all that the call says.
     texts = [each for each in texts if not (each.isascii() and each.isidentifier())] or texts[:1]

@@ -19,6 +19,7 @@ log.info(
 )
 log.info("entering " + STAGES[0])
 say(row["illness"])
+log.info("%s: %s", row["name"], row["illness"])
 loguru.logger.info("sink has {}", row["illness"])
 structlog.get_logger().info("checked_in", name=row["name"])
 try:
@@ -26,20 +27,33 @@ try:
 except LookupError:
     aggregator.capture(context={"stage": STAGES[0], "illness": row["illness"]})
 aggregator.report(f"no doctor treats {row['illness']}", logs=[])
+class NotCovered(Exception):
+    def __init__(self, illness):
+        super().__init__(f"the plan excludes {illness} entirely")
+try:
+    raise NotCovered(row["illness"])
+except NotCovered:
+    aggregator.capture(logs=[])
+aggregator.capture(ValueError(f"nobody handles {row['illness']} now"), logs=[])
 '''
 
 
 def test_formats_and_code_words_have_the_code_and_no_values(tmp_path):
     row = {"name": "Ada Okafor", "illness": "asthma", "dose": 2.5}
     (tmp_path / "row.json").write_text(json.dumps(row))
-    captured, reported = report(tmp_path, PROGRAM, AGGREGATOR_TAGS="run=sweep-Q7x")
+    captured, reported, own_class, never_raised = report(
+        tmp_path, PROGRAM, AGGREGATOR_TAGS="run=sweep-Q7x"
+    )
     assert captured["own_formats"] == [
         "reminding … about …",
         "Befund für …: … at … %, name unknown",
         "entering Abrechnung",
+        "…",
         "sink has …",
         "checked_in",
     ]
     assert {"Abrechnung", "Mahnung", "stage", "sweep", "Q7x"} <= set(captured["code_words"])
     assert {"Ada", "Okafor", "asthma"}.isdisjoint(captured["code_words"])
     assert reported["own_formats"] == ["no doctor treats …"]
+    assert own_class["own_formats"] == ["the plan excludes … entirely"]
+    assert never_raised["own_formats"] == ["nobody handles … now"]

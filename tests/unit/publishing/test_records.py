@@ -43,6 +43,48 @@ def test_lines_before_the_statement_show_the_gaps_too():
     )
 
 
+def test_key_before_the_format_does_not_hide_its_gaps():
+    source = """assert row["illness"] in known, f"unexpected {row['illness']} found\""""
+    assert publish(fail("unexpected asthma found", source)).message == "unexpected … found"
+
+
+def test_format_without_a_word_makes_a_gap_of_a_log_call_but_not_of_an_exception():
+    record = fail(
+        "the ward is full of smoke, sadly, Eve",
+        "admit()",
+        own_formats=["…"],
+        logs=[f"{HEAD}Eve: asthma"],
+    )
+    assert publish(record).message == "the ward is full of smoke, sadly, …"
+    assert publish(record).logs == [f"{HEAD}…: …"]
+    assert (
+        publish(ErrorRecord(message="Eve: asthma", fingerprint=["%s: %s", "clinic.py"])).message
+        == "…: …"
+    )
+
+
+@pytest.mark.parametrize(
+    ("kind", "message"),
+    [
+        ("ReferenceError", "shippingAdress is not defined"),
+        ("TypeError", "kunden[0].rechneNeu is not a function"),
+        ("TypeError", "Cannot destructure property 'plz' of 'kunde.anschrift' as it is undefined."),
+        ("Error", "Cannot find module './lib/kasse'"),
+        ("jinja2.exceptions.UndefinedError", "'anrede' is undefined"),
+    ],
+)
+def test_code_that_an_engine_quotes_stays(kind, message):
+    assert publish(fail(message, "", kind)).message == message
+    assert publish(fail(message, "", "LookupError")).message != message
+
+
+def test_line_that_node_prints_above_its_caret_is_code():
+    printed = ["/app/kasse.js:3", "mahne(anschrift);", "^"]
+    assert publish(ErrorRecord(message="failed", logs=printed)).logs[1] == printed[1]
+    parsed = ["<anonymous_script>:1", "Ada Okafor", "^"]
+    assert publish(ErrorRecord(message="failed", logs=parsed)).logs[1] == "…"
+
+
 def test_value_of_a_gap_is_also_left_out_where_no_gap_is_known():
     record = treat(logs=["LookupError: no doctor treats asthma here", "the ward is full"])
     assert publish(record).logs == ["LookupError: no doctor treats … here", "the ward is full"]
@@ -90,6 +132,10 @@ def test_fields_are_gaps_and_facts_stay():
         "depth": 3,
         "member": 7730419,
         "result": "positive",
+        "host": "Ada Okafor",
+        "type": "ada.okafor",
+        "arguments": ["--for", "Ada_Okafor.pdf"],
+        "notes": ["while it tried to load asthma"],
         "balances": {"okafor": [12.5, "asthma"]},
         "tags": {"run": "sweep-Q7x", "plz": "okafor"},
         "command": "/home/fay/bin/python train.py --lr 3e-4 --for 'Fay Quill'",
@@ -99,6 +145,10 @@ def test_fields_are_gaps_and_facts_stay():
         "depth": 3,
         "member": "…",
         "result": "…",
+        "host": "…",
+        "type": "…",
+        "arguments": ["--for", "….pdf"],
+        "notes": ["while it tried to load …"],
         "balances": {"…": [12.5, "…"]},
         "tags": {"run": "sweep-Q7x", "plz": "…"},
         "command": "python train.py --lr 3e-4 --for '…'",

@@ -35,6 +35,10 @@ REDUCED = {
     "cannot bill GB82 WEST 1234 5698 7654 32 today": "cannot bill … today",
     "call (555) 123-4567, 030/1234567 or 01.23.45.67.89": "call … or …",
     "born 1984-03-09, 09.03.1984 or 1984-03-09 00:00:00": "born … or … 00:00:00",
+    "born 9 March 1984 or Mar 9, 1984": "born … or …",
+    "datetime.date(1984, 3, 9) is too early": "datetime.date(…) is too early",
+    "datetime.datetime(1984, 3, 9, 0, 0) is too early": "datetime.datetime(…, 0, 0) is too early",
+    "unrecognized arguments: ada.okafor": "unrecognized arguments: …",
     "no chart for PAT-48213 or 12345678M": "no chart for … or …",
     # Addresses and paths
     "503 for url: https://ada:x@crm.example:8443/people/ada?q=1.": "503 for url: https://crm.example:8443/….",
@@ -48,6 +52,8 @@ REDUCED = {
 }
 UNCHANGED = [
     "cart is locked",
+    "cp: cannot stat, pg_dump: error",
+    "expired at datetime.datetime(2026, 1, 8, 12, 30)",
     "Shipment was cancelled by the courier",
     "Max retries exceeded, so the user's job doesn't run",
     "503 Server Error: Service Unavailable",
@@ -96,6 +102,7 @@ def test_harmless_text_stays(text):
         ("cannot use … here", "0.25", "0.25"),
         ("the charge failed: …", "the wallet has expired", "the wallet has expired"),
         ("the charge failed: …", "the wallet of Ada has expired", "the … of … has expired"),
+        ("…", "asthma", "…"),
         ("用户…不存在", "张伟", "…"),
     ],
 )

@@ -92,9 +92,8 @@ class LogLine:
         self.template = template  # A line has a format string only if a dependency wrote it.
         self.site = caller.f_code, caller.f_lasti
         self.sent = ""  # the redacted line, once it was needed
-        self.own_format = (
-            ""  # The sender thread finds it together with `sent`, if the program wrote the line.
-        )
+        # The sender thread finds the format together with `sent`, if the program wrote the line.
+        self.own_format = ""
 
 
 class ExceptionSnapshot:
@@ -297,9 +296,8 @@ class Capture:
         # If a dependency has logged the error, one of these two is the format string of its call.
         self.logged_format: str | None = None
         self.message_format: str | None = None
-        self.site: CallSite | None = (
-            None  # The program has reported an error here that it did not raise.
-        )
+        # The program has reported an error here that it did not raise.
+        self.site: CallSite | None = None
         self.machine_facts: Mapping[str, str] = NO_VARIABLES  # what could not wait for the sender thread
         self.context: Mapping[str, object] = {}
         self.severity: str | None = None

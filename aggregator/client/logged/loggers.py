@@ -278,8 +278,6 @@ def _choose_loguru_sinks(handler: Any) -> tuple[Sequence[Any], bool]:
     sinks = list(getattr(call.get("core"), "handlers", {}).values())
     if handler not in sinks:  # Another thread may have removed it meanwhile.
         sinks = [handler]
-    elif len(sinks) == 1:  # No further call follows, and adding a variable is slow.
-        return sinks, True
     call[_SERVED_SINKS] = sinks
     return sinks, True
 

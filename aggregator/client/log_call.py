@@ -58,9 +58,8 @@ class LogCall:
                 rendered, self.text = self._whole_text, fill_in(event, arguments)
                 if type(event) is str:
                     self.text = keep_rendered_words(self.text, rendered)
-                self.template = (
-                    str(event) if arguments else self.text
-                )  # An f-string is its own template.
+                # An f-string is its own template.
+                self.template = str(event) if arguments else self.text
                 self.exc_info = fields.get("exc_info")
                 # the default logger has filled in its arguments already
                 filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()

@@ -92,7 +92,7 @@ class Publisher:
 
     @cached_property
     def messages(self) -> list[str]:
-        """The record's message, and then those of its further exceptions."""
+        """Return the record's message, followed by the messages of its other exceptions."""
         return self._reduce_messages(self.reducer)
 
     def _reduce_messages(self, reducer: Reducer) -> list[str]:

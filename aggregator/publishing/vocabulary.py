@@ -13,10 +13,10 @@ from typing import NamedTuple
 class Allowed(IntEnum):
     """The words that may stay at a place in a text, besides the words of the code. Each includes those before it."""
 
-    JARGON = 0  # A value is certain here, so a word must not be in an ordinary dictionary: `bf16`.
-    TECHNICAL = (
-        1  # A value is likely here, but so is the message of another error: `connection refused`.
-    )
+    # A value is certain here, so a word must not be in an ordinary dictionary: `bf16`.
+    JARGON = 0
+    # A value is likely here, but so is the message of another error: `connection refused`.
+    TECHNICAL = 1
     ORDINARY = 2
 
 

@@ -21,9 +21,8 @@ _BEFORE_NAME = re.compile(
 )
 _NAME = re.compile(r"\A(?!.*\d{5})[A-Za-z_$][\w.$]{0,100}+", re.ASCII)
 _BEFORE_SELECTOR = re.compile(r"(?i)(?:locator|selector)\W{1,3}\Z")
-_SELECTOR = re.compile(
-    r"\A(?!.*\d{5})[a-z]{0,10}+[#.][\w.#\-]{1,100}+", re.ASCII
-)  # of a crawler, such as `div.price`
+# A crawler finds the parts of a page with CSS selectors such as `div.price`.
+_SELECTOR = re.compile(r"\A(?!.*\d{5})[a-z]{0,10}+[#.][\w.#\-]{1,100}+", re.ASCII)
 _EXCEPTION_TYPE = re.compile(r"[A-Za-z][A-Za-z\d_.]{0,150}(?:Error|Exception|Warning)")
 # The prefixes belong to databases, compilers and Microsoft's services. Any other prefix may begin a customer's number.
 _ERROR_CODE = re.compile(
@@ -52,9 +51,8 @@ def is_introduced_name(word: str, before: str) -> bool:
 
 def is_safe_with_capital(word: str) -> bool:
     """Whether a word may have a capital in the middle of a sentence, as in `503 Service Unavailable`."""
-    is_short_name = (
-        len(word) <= 3 and word.istitle() and is_listed(word, Allowed.JARGON)
-    )  # such as `Xi` or `Isa`
+    # Short names such as `Xi` and `Isa` are also abbreviations.
+    is_short_name = len(word) <= 3 and word.istitle() and is_listed(word, Allowed.JARGON)
     return is_listed(word, Allowed.TECHNICAL) and not is_name(word) and not is_short_name
 
 

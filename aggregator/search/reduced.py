@@ -11,9 +11,8 @@ from aggregator.signature.message import READ
 _GAP = "anyword"  # Masking takes it for a plain word.
 # Masking makes one value of a whole quoted text, URL or path, of which an issue may keep a part.
 _WITH_GAP = re.compile(r"""(?<!\w)b?(?:'[^'…]*+…[^']*+'|"[^"…]*+…[^"]*+")|(?<!\S)(?=[^\s…]*+…)\S++""")
-_GAPS = re.compile(
-    rf"(?: {VALUE})?(?: {_GAP}(?: {VALUE})?)+"
-)  # Masking makes one value of several in a row.
+# Masking makes one value of several values in a row.
+_GAPS = re.compile(rf"(?: {VALUE})?(?: {_GAP}(?: {VALUE})?)+")
 # A chat or GitHub may add more after the function of a title.
 _TITLE_END = re.compile(r" in (?:[\w<>]{1,60}+\.\w.*|[^\s,]{1,60}+(?:\Z|, called by .*| [(#].*))")
 _LETTERS = re.compile(r"[^\W\d_]{3,}")

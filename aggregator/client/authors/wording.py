@@ -43,7 +43,7 @@ def _read_words(file: str) -> frozenset[str]:
 
 @lru_cache(maxsize=64)
 def choose_sources(files: frozenset[str], raising: tuple[str, ...]) -> frozenset[str]:
-    """Of a dependency, only a file that has raised an exception counts, because it has worded the message."""
+    """A dependency's file counts only if it has raised an exception, because it has then worded the message."""
     return frozenset([*raising, *(file for file in files if not is_library(file))])
 
 

@@ -49,9 +49,8 @@ def write_pattern_line(
     values = _find_public_values(pattern, sample and select_public(sample, everything=everything))
     if not everything:
         publisher = Publisher(sample)
-        text = (
-            publisher.reduce_resembling(text) if pattern.is_learned else text
-        )  # Otherwise a person wrote it.
+        if pattern.is_learned:  # A pattern that a person wrote stays whole.
+            text = publisher.reduce_resembling(text)
         values = [each for each in values if publisher.reducer.reduce(each, Allowed.JARGON) == each]
     sentences = [f"**Pattern:** {code_span(truncate(text.replace('\n', ' / '), TEXT_BYTES))}."]
     if values:

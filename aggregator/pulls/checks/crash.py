@@ -23,9 +23,8 @@ _PROPERTY = re.compile(
 _AFTER_DOT = re.compile(r"(?<!\.)\.\s*+((?!\d)[\w$#]+)")
 _COMPUTED = re.compile(r"[\w$)\]]\[(?!\d)")
 _HIDDEN = re.compile(r"\[(?:redacted|email|card|cut)\]|…")
-_WITH_HIDDEN = re.compile(
-    rf"[\w./:-]{{0,200}}(?:{_HIDDEN.pattern}|\[masked\])[\w./-]*+"
-)  # such as `….csv`
+# This also matches the rest of a word that was partly left out, such as `….csv`.
+_WITH_HIDDEN = re.compile(rf"[\w./:-]{{0,200}}(?:{_HIDDEN.pattern}|\[masked\])[\w./-]*+")
 _ANY = "anywords"  # Masking takes it for a plain word.
 
 # The ways in which runners print an exception. NAME stands for its type, and the group is its message.

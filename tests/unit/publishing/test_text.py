@@ -121,6 +121,8 @@ def test_lists_are_loaded_only_when_a_text_is_published():
     code = """
 import aggregator.issues.text.render, node.roles.full
 from aggregator.publishing import vocabulary
-assert not vocabulary._load.cache_info().currsize
+print(vocabulary._load.cache_info().currsize)
+vocabulary.is_name("Mark")
+print(vocabulary._load.cache_info().currsize)
 """
-    subprocess.run([sys.executable, "-c", code], check=True)
+    assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == ["0", "1"]

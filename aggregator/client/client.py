@@ -329,6 +329,7 @@ class Client:
     def _exit_at_once(self, status: int) -> None:
         """Children of `multiprocessing` and RQ end with `os._exit`, which calls no function of `atexit`."""
         if not self._removed:
+            self.hooks.postpone_exit(status)
             self._end_program()
         self._exit(status)
 

@@ -22,6 +22,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import sys
 import threading
 import time
@@ -77,6 +78,10 @@ class LoggedMessage(threading.local):
 
     # It returns the message as it was given, and as the program's filters have changed it so far.
     read_texts: Callable[[], tuple[str, ...]] = tuple
+    waiting_pid = (
+        0  # This process will report the error once the handlers have run. A forked child will not.
+    )
+    exit_status: int | None = None  # A handler has called `os._exit` with this status.
     is_busy = False  # The library is reporting the error.
     printed: BaseException | None = None  # Its traceback is being written to standard error.
 
@@ -128,6 +133,27 @@ class LoggedErrors:
         """
         outer, self._logged.read_texts = self._logged.read_texts, read_texts
         return functools.partial(setattr, self._logged, "read_texts", outer)
+
+    def await_handlers(self, read_texts: Callable[[], tuple[str, ...]]) -> Callable[[], None]:
+        """Call `note_writing` for an error that is not yet reported. Call `resume_exit` after the report."""
+        end_writing = self.note_writing(read_texts)
+        outer, self._logged.waiting_pid = self._logged.waiting_pid, os.getpid()
+
+        def end_waiting() -> None:
+            end_writing()
+            self._logged.waiting_pid = outer
+
+        return end_waiting
+
+    def postpone_exit(self, status: int) -> None:
+        """Return to the log call if one of its handlers ends the process, so that its error is reported first."""
+        if self._logged.waiting_pid == os.getpid():
+            self._logged.exit_status = status
+            raise SystemExit(status)
+
+    def resume_exit(self) -> None:
+        if self._logged.exit_status is not None:
+            os._exit(self._logged.exit_status)
 
     def report(self, call: LogCall) -> None:
         """Report the error of a call whose line is written."""

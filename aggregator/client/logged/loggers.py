@@ -87,6 +87,8 @@ class Loggers:
                         self._on_stray_record(record, given)
                     elif given:
                         self._on_record(record, given)
+                    if given and given.error:
+                        self._errors.resume_exit()
             except BaseException as exception:
                 hide_own_frame(exception)
                 raise
@@ -98,7 +100,7 @@ class Loggers:
             given = GivenRecord(record)
             if record.levelno >= logging.ERROR or (record.exc_info and _is_failure_warning(record)):
                 given.error, given.is_stray = copy_record(record), record.name == "asyncio"
-                given.end_writing = self._errors.note_writing(
+                given.end_writing = self._errors.await_handlers(
                     functools.partial(_read_texts, record, given.error)
                 )
         except Exception:  # The program must be able to log.
@@ -160,7 +162,9 @@ class Loggers:
                 sinks, is_first = _choose_loguru_sinks(handler)
             given, end_writing = record.get("message"), None
             if is_first and record["level"].no >= logging.ERROR:
-                end_writing = self._errors.note_writing(lambda: (str(given), str(record.get("message"))))
+                end_writing = self._errors.await_handlers(
+                    lambda: (str(given), str(record.get("message")))
+                )
             try:
                 try:
                     for sink in sinks:
@@ -170,6 +174,8 @@ class Loggers:
                         end_writing()
                     if is_first:
                         self._on_loguru_record(record, str(given))
+                    if end_writing:
+                        self._errors.resume_exit()
             except BaseException as exception:
                 hide_own_frame(exception)
                 raise

@@ -137,3 +137,33 @@ def test_each_sink_gets_each_line_once_although_another_sink_logs_or_fails(tmp_p
         except OSError: aggregator.report(", ".join(lines))
     """)  # fmt: skip
     assert count(records) == {"no chart": 1, "first: no chart, second: audit, second: no chart": 1}
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "add_handler(mask_record, kind=Exit); logger = log",
+        pytest.param("guru.add(leave, filter=mask_message); logger = guru", marks=pytest.mark.long),
+        pytest.param(
+            "guru.add(leave); add_handler(mask_record, kind=ToLoguru); logger = log",
+            marks=pytest.mark.long,
+        ),
+    ],
+    ids=["handler", "sink", "forwarded"],
+)
+def test_error_is_reported_although_its_handler_ends_the_process(tmp_path, code):
+    (record,) = run_program(tmp_path, f"""
+        import atexit, os
+        atexit.register(aggregator.report, "the process has ended normally")
+        def leave(line):
+            try: os._exit(0)
+            except: pass
+        class Exit(logging.StreamHandler):
+            emit = staticmethod(leave)
+        {code}
+        def admit(): logger.critical("no chart for " + number)
+        admit()
+        aggregator.report("the program has continued")
+    """)  # fmt: skip
+    assert (record["message"], record.get("count", 1)) == ("no chart for [patient]", 1)
+    assert record["exceptions"][0]["frames"][-1]["function"] == "admit"

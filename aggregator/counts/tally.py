@@ -30,6 +30,7 @@ OTHER = "…"
 OTHERS = -1  # stands for several users
 MAX_USER = 2**32
 MAX_COUNT = 2**53  # what JSON readers keep exactly
+LATE = 900  # An occurrence is late if it is counted in a window that began more than this many seconds after it.
 MAX_TIME = 2.0**37  # seconds: the year 6325, so every moment has a date
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=MAX_COUNT)]
@@ -100,6 +101,11 @@ class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
 def group_of(tally: Tally) -> str:
     """The name of the bug that an error belongs to."""
     return tally.group or tally.signature
+
+
+def is_late(counted: Seen | Tally, window: int) -> bool:
+    """Whether occurrences have waited, in a spool or on a light node, so that their window does not tell their time."""
+    return counted.last < window - LATE
 
 
 def add(tally: Tally | None, seen: Seen) -> Tally:

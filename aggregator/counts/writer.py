@@ -8,9 +8,12 @@ the account's counts need more memory than the fleet has left, and more than a f
 The pages of a window hold twice that quota. An account gets no further place once it has as many places as remain free,
 so a storm takes about half of the places that other accounts have left. Errors without a place are counted in one
 overflow tally, which is shown but never gets an issue. See docs/internals/design.md#how-accounts-share-a-node.
+
+Late occurrences get a place of their own for each release. Otherwise Friday's errors of release 1.0 would share a tally
+with Monday's errors of 1.1, and nobody could tell which release has failed after the fix.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
@@ -27,7 +30,7 @@ from aggregator.counts.page import (
     window_at,
     write_body,
 )
-from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add
+from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add, is_late
 
 PER_PAGE = 32  # tallies: then a page usually fits one gossip message
 PLACES = PAGES * TALLIES - 1  # All accounts share these places in a window. The overflow has one more.
@@ -44,11 +47,16 @@ STEEPNESS = 8  # An account that needs twice the allowed memory gets 1/256 of th
 SERVICES = 32
 # Beyond this many signatures per group, account and window, further signatures count under the group's name.
 MEMBERS = 8
+# Beyond this many places per error, service and window, the late occurrences of further releases share a place.
+LATE_RELEASES = 32
 CRITICAL = limits.SEVERITIES.index("critical")
 OVERFLOW = "o1-"  # begins the name of the tally for errors without room
 OVERFLOW_NAME = OVERFLOW + "0" * 32
 
 Memory = Mapping[tuple[str, int], int]
+Lane = (
+    str | None
+)  # Late occurrences are told apart by their release. All other occurrences have the lane None.
 
 
 class PageWriter:
@@ -58,9 +66,9 @@ class PageWriter:
         self.origin = origin
         self._length = length
         self._window = 0
-        self._pages: list[dict[Key, Tally]] = []
+        self._pages = defaultdict[int, dict[Key, Tally]](dict)  # by number
         self._sequences = Counter[int]()  # by number of the page
-        self._places: dict[Key, int] = {}  # the number of the page of each tally
+        self._places: dict[Key, dict[Lane, int]] = {}  # the number of the page of each tally
         self._services = Counter[tuple[str, int]]()  # of each signature and user
         self._members = Counter[tuple[str, int]]()  # of each group and user
         self._users = Counter[int]()  # places of each user in this window
@@ -93,7 +101,7 @@ class PageWriter:
         changed = {
             self._count(seen, known)
             for seen in batch
-            if seen.count or (seen.signature, seen.service, seen.user) in self._places
+            if seen.count or None in self._places.get((seen.signature, seen.service, seen.user), ())
         }
         return [self._page(number) for number in sorted(changed)]
 
@@ -110,7 +118,8 @@ class PageWriter:
 
     def _begin(self, window: int) -> None:
         self._window = window
-        self._pages, self._places = [], {}
+        self._pages.clear()
+        self._places.clear()
         self._sequences.clear()
         self._services.clear()
         self._members.clear()
@@ -129,31 +138,43 @@ class PageWriter:
                 return self._count(together, known)
             if not self._has_room(seen, known):
                 return self._count(_overflow(seen), known)
-            self._take_place(key)
+            self._places[key] = {}
+            self._services[seen.signature, seen.user] += 1
             self._members[member] += 1
-        number = self._places[key]
+        number = self._find_place(key, seen, known)
         page = self._pages[number]
         page[key] = add(page.get(key), seen)
         return number
 
+    def _find_place(self, key: Key, seen: Seen, known: Callable[[str], bool]) -> int:
+        """Returns the number of the page. An error without room for a further lane uses its last lane."""
+        lanes = self._places[key]
+        lane = seen.release if is_late(seen, self._window) and seen.signature != OVERFLOW_NAME else None
+        if lane in lanes:
+            return lanes[lane]
+        if not lanes or ((lane is None or len(lanes) < LATE_RELEASES) and self._has_room(seen, known)):
+            self._take_place(key, lane)
+        return next(reversed(lanes.values()))
+
     def _has_room(self, seen: Seen, known: Callable[[str], bool]) -> bool:
         if seen.signature == OVERFLOW_NAME:
             return True
-        free, left = PLACES - len(self._places), ROOM - self._used[seen.user, None]
+        free, left = PLACES - self._users.total(), ROOM - self._used[seen.user, None]
         if seen.severity == CRITICAL or known(seen.signature):
             return left > 0 and self._users[seen.user] < URGENT_SHARE * free
         has_share = self._used[seen.user, seen.service] < SERVICE_SHARE * (left - RESERVED)
         return has_share and self._users[seen.user] < free
 
-    def _take_place(self, key: Key) -> None:
-        signature, service, user = key
-        number = len(self._places) // PER_PAGE % PAGES
-        if number == len(self._pages):
-            self._pages.append({})
-        self._places[key] = number
-        self._services[signature, user] += 1
-        self._users[user] += 1
-        self._used.update([(user, None), (user, service)])
+    def _take_place(self, key: Key, lane: Lane) -> None:
+        """A page must not have the same key twice, so further lanes of an error go to the following pages."""
+        _, service, user = key
+        start = self._users.total() // PER_PAGE
+        for number in ((start + step) % PAGES for step in range(PAGES)):
+            if key not in self._pages[number] and len(self._pages[number]) < TALLIES:
+                self._places[key][lane] = number
+                self._users[user] += 1
+                self._used.update([(user, None), (user, service)])
+                return
 
     def _page(self, number: int) -> Content:
         self._sequences[number] += 1

@@ -10,7 +10,7 @@ from aggregator.counts.facets import select_days, select_sums
 from aggregator.counts.history import KEPT_DAYS, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.sums import Sum, add_sums
-from aggregator.counts.tally import ServiceFilter, Tally, Total, combine
+from aggregator.counts.tally import ServiceFilter, Tally, Total, combine, is_late
 from aggregator.state.cover import Cover
 
 JOB_LOOKBACK = KEPT_DAYS * DAY  # seconds that count for an error that ended its program
@@ -29,12 +29,18 @@ def total_after(
     days: list[Total] = []
     for signature in signatures:  # in one step, or a page that ages meanwhile would count twice
         around = select_sums(ledger.sums_around(signature, [moment]), counts)
-        sums += [each for each in around if max(each.window, int(each.first)) > moment]
+        sums += [each for each in around if _find_start(each) > moment]
         days += [
             day for _, day in select_days(history.days(signature), counts) if int(day.first) > moment
         ]
     recent = yield from add_sums(sums)
     return (yield from combine([recent, *days] if recent else days)) if days else recent
+
+
+def _find_start(counted: Sum) -> int:
+    """A window that began after a moment counts wholly, unless its occurrences are late."""
+    first = int(counted.first)
+    return first if is_late(counted, counted.window) else max(counted.window, first)
 
 
 def total_during(

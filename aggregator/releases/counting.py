@@ -63,7 +63,7 @@ class ReleaseCounter:
         parts: list[Part] = []
         for signature in signatures:
             yield
-            parts += parts_of(signature, self._known.ledger, self._known.history)
+            parts += parts_of(signature, self._known.ledger, self._known.history, by_lateness=True)
         return [part for part in parts if service in (None, part.service)]
 
     def count(self, parts: Sequence[Part], release: str) -> Counted:

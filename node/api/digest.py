@@ -174,6 +174,11 @@ class _Review:
             group: self._index.canonical(group) if row in past else row for group, row in rows.items()
         }
 
+    def _without_late(self, signatures: Sequence[str], activity: Activity) -> Activity:
+        late = self._known.ledger.count_late(signatures).items()
+        count = sum(count for window, count in late if window >= self._period.start)
+        return activity._replace(occurrences=activity.occurrences - count)
+
     def _sort(self, group: str, signatures: Sequence[str], activity: Activity, progress: str) -> None:
         summaries = list(filter(None, map(self._known.history.summary, signatures)))
         first = min((each.first for each in summaries), default=0.0)
@@ -192,7 +197,9 @@ class _Review:
             section = "back"
         elif first >= self._period.start:
             section = "new"
-        elif activity.is_worse_than(usual):
+        elif activity.is_worse_than(usual) and self._without_late(signatures, activity).is_worse_than(
+            usual
+        ):
             section = "worse"
         elif activity.occurrences >= FREQUENT:
             section = "ongoing"

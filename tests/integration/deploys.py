@@ -60,10 +60,12 @@ class Deploys:
             self.view.services.runs.record(self._reports[machine], machine)
         await self.view.services.runs.catch_up()
 
-    async def fail(self, release, *errors, count=1, service="shop", title="", severity=1, **more):
+    async def fail(
+        self, release, *errors, count=1, service="shop", title="", severity=1, waited=0, **more
+    ):
         """The errors occur a second after the last ones, on this machine, so they may share its tallies."""
         self.clock.time += 1
-        now = self.clock.time
+        now = self.clock.time - waited
         seen = [
             Seen(
                 name(each),

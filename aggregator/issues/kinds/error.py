@@ -207,6 +207,9 @@ def _is_reached_after(
         else:
             windows = count_by_window(signatures, ledger, counts)
             count = sum(count for window, count in windows.items() if window > moment)
+            if count >= needed:  # Late occurrences may precede the moment, whatever their window is.
+                after = yield from total_after(moment, signatures, ledger, history, counts)
+                count = min(count, after.count if after else 0)
         if count >= needed:
             return True
     return False

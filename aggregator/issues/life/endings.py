@@ -68,7 +68,8 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
     back = Progress("returned", Reason.REOPENING, at)
     if not promises_end(ending, evidence):
         return back if order or is_after(last, at) else Progress("resolved", Reason.CLOSED_QUIET, at)
-    old = evidence.unfixed.union(closing.releases if closing else failed_before(spans, at, window))
+    # Occurrences from before the closing may arrive after its releases were recorded.
+    old = evidence.unfixed.union(closing.releases if closing else (), failed_before(spans, at, window))
     recent = order.recent if order else closing and closing.counted
     failed = {name for _, name in old}.union(recent or ())
     lower = find_lower_releases(spans, at, failed) | find_earlier_commits(spans, evidence.starts, failed)

@@ -14,6 +14,7 @@ from aggregator.counts.page import BODY_BYTES, PAGES, TALLIES, Page, read_body, 
 from aggregator.counts.tally import NAMES, OTHER, Seen, Tally, group_of
 from aggregator.counts.writer import (
     CRITICAL,
+    LATE_RELEASES,
     LEAST_REFILL,
     MEMBERS,
     OVERFLOW,
@@ -158,7 +159,7 @@ def test_a_group_gets_few_signatures_from_one_user_and_keeps_its_count() -> None
 
 def test_releases_beyond_the_first_few_are_counted_together() -> None:
     pages = Pages()
-    pages.write([seen(1, release=f"r{number}") for number in range(10)])
+    pages.write([seen(1, release=f"r{number}", last=NOW) for number in range(10)])
     (tally,) = pages.tallies()
     assert (len(tally.releases), tally.releases[OTHER]) == (NAMES + 1, 10 - NAMES)
 
@@ -278,6 +279,25 @@ def test_full_page_of_the_largest_tallies_can_be_read() -> None:
     pages = Pages()
     largest = {"title": "t" * 120, "group": "g" * 64, "samples": ("s" * 64,) * 2, "service": "s" * 48}
     names = [f"{number:048}" for number in range(NAMES + 1)]
-    pages.write([seen(1, 2**40, release=each, environment=each, **largest) for each in names])
+    pages.write([seen(1, 2**40, release=each, environment=each, last=NOW, **largest) for each in names])
     (tally,) = pages.tallies()
     assert len(write_body([replace(tally, affected=bytes(affected.BYTES))] * TALLIES)) <= BODY_BYTES
+
+
+def test_late_occurrences_have_a_tally_for_each_release() -> None:
+    pages, friday = Pages(), NOW - 3 * 86_400
+    for at, release in ((friday, "1.0"), (NOW, "1.1"), (friday + 60, "1.1"), (friday + 90, "1.0")):
+        pages.write([seen(1, release=release, first=at, last=at)])
+    assert sorted((each.first, each.last, each.releases) for each in pages.tallies()) == [
+        (friday, friday + 90, {"1.0": 2}),
+        (friday + 60, friday + 60, {"1.1": 1}),
+        (NOW, NOW, {"1.1": 1}),
+    ]
+
+
+@pytest.mark.parametrize(("errors", "releases"), [(1, 200), (600, 20)])
+def test_late_releases_beyond_the_room_lose_no_count(errors: int, releases: int) -> None:
+    pages = Pages()
+    pages.write(seen(number, release=f"r{each}") for each in range(releases) for number in range(errors))
+    assert pages.counts() == {name(number): releases for number in range(errors)}
+    assert len(pages.tallies()) <= min(errors * LATE_RELEASES, ROOM)

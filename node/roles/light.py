@@ -16,6 +16,7 @@ from node.api.light_state import LightState
 from node.api.on_demand import Serve
 from node.api.services import LightServices
 from node.clock import Clock, LoopDelay, wait_beat
+from node.cluster.light.carry import carry_over
 from node.cluster.light.sender import LightSender
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.cluster.unattended import Joiner
@@ -31,6 +32,7 @@ from node.ports import serve_port, serve_sentry, serve_socket_on_demand
 from node.roles.common import LEAVING, Running, keep_occurrences, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
+from node.store.delivery import read_sender_state
 from node.store.eraser import Eraser
 
 log = structlog.get_logger("node")
@@ -68,7 +70,7 @@ async def run_role(
         if sender:
             await nursery.start(sender.run)
             nursery.start_soon(_report_programs, ingest.run_files.list_programs, sender)
-        nursery.start_soon(expire, counts, sender, config, clock)
+        nursery.start_soon(expire, store, counts, sender, config, clock)
         nursery.start_soon(services.loop.run)
         nursery.start_soon(eraser.run)
         nursery.start_soon(keeper.run)
@@ -171,12 +173,17 @@ def make_own_state(peer: str, name: str = "") -> SharedState:
     return shared
 
 
-async def expire(counts: CountStore, sender: LightSender | None, config: Config, clock: Clock) -> None:
+async def expire(
+    store: Store, counts: CountStore, sender: LightSender | None, config: Config, clock: Clock
+) -> None:
     while True:
         await trio.sleep(EXPIRE_EVERY)
         try:
             if sender:
                 await sender.expire()  # it counts the loss before the pages go
+            else:  # The node still waits to join a fleet.
+                state = await store.read(partial(read_sender_state, peer=counts.origin.peer))
+                await carry_over(counts, state.deliveries, clock.now())
             await counts.expire(clock.now(), config.retention)
         except StoreError as error:
             log.error("could not delete old data", reason=str(error))

@@ -1,4 +1,4 @@
-"""Reads a light node's record of its calls, and finds the samples that it sends. `store.py` explains queries."""
+"""Stores a light node's record of its calls, and finds the samples that it sends. `store.py` explains queries."""
 
 import contextlib
 from collections.abc import Iterable
@@ -6,6 +6,7 @@ from pathlib import Path
 from sqlite3 import Connection, Error
 
 import msgspec
+import structlog
 
 from aggregator.base.text import UNREADABLE
 from aggregator.cluster.light.contacts import Contacts
@@ -15,7 +16,10 @@ from aggregator.counts.page import BadPage, read_body
 from aggregator.counts.tally import Key
 from aggregator.state.check_ins import CheckIn
 from node.store.count_tables import read_pages
-from node.store.database import open_unchanged
+from node.store.database import StoreError, open_unchanged
+from node.store.store import Store, put_value
+
+log = structlog.get_logger("light")
 
 NAME = "light_delivery"  # in the table `meta`
 PATTERNS_NAME = "light_patterns"  # apart from the receipts, which each call writes
@@ -68,6 +72,19 @@ def read_sender_state(db: Connection, peer: str, fleet: bytes | None = None) -> 
             with contextlib.suppress(BadPage):
                 state.deliveries.on_page(page, read_body(page.body))
     return state
+
+
+async def save_sender_state(store: Store, state: SenderState) -> None:
+    """An unchanged state is not written, so that an idle node leaves its disk alone. A failure is only logged."""
+    data = msgspec.msgpack.encode(state)
+    try:
+        stored = store.read_nowait(
+            lambda db: db.execute("SELECT value FROM meta WHERE name = ?", (NAME,)).fetchone()
+        )
+        if stored != (data,):
+            await store.commit([put_value(NAME, msgspec.Raw(data))])
+    except StoreError as error:
+        log.warning("could not store the receipts of the full nodes", reason=str(error))
 
 
 def count_undelivered(db: Connection, peer: str) -> int:

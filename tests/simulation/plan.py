@@ -230,6 +230,39 @@ def light(seed: int) -> Plan:
     )
 
 
+def absence(seed: int) -> Plan:
+    """All full nodes are off for days. The workers count errors, and are killed, also while they carry them."""
+    draw, nodes, workers = random.Random(f"absence {seed}"), NAMES[:2], WORKERS[:2]
+    began, away = draw.uniform(1000, 3000), draw.uniform(20, 80) * HOUR
+    # The last checks come in the middle of a window, when all nodes have expired the same pages.
+    trouble = (began + away) // 900 * 900 + 2250
+    steps = [Step(draw.uniform(0, 300), "start", each) for each in nodes + workers]
+    steps += [Step(began + draw.uniform(0, 60), "away", each, "", away) for each in nodes]
+    for worker in workers:
+        # The outage divides a page, so the full nodes have only a part of it.
+        moments = [began + draw.uniform(-600, 600) for _ in range(8)]
+        moments += [draw.uniform(300, trouble - 100) for _ in range(draw.randint(3, 25))]
+        steps += [
+            Step(at, "report", f"{worker}/0", str(draw.randint(1, ERRORS)), 0, draw.randint(3, 9))
+            for at in moments
+        ]
+        # After 21.6 hours, the next transaction of counts carries the errors of the outage's first window.
+        for at in (began + 21 * HOUR, *(draw.uniform(began, began + away) for _ in range(3))):
+            point = draw.choice(
+                ["now", "before counts", "after counts", "before expiry", "after expiry"]
+            )
+            steps.append(Step(at, "crash", worker, point, draw.choice([1.0, 1200.0])))
+        # The worker is off for so long that its pages have expired when it starts.
+        if draw.random() < 0.5:
+            at = began + draw.uniform(0, 3 * HOUR)
+            steps.append(Step(at, "crash", worker, "now", min(30 * HOUR, trouble - at - 600)))
+        steps.append(full(draw, (worker,), draw.uniform(began, began + away)))
+    steps = [each for each in steps if each.at < trouble]
+    return Plan(
+        seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)), trouble, workers=workers
+    )
+
+
 def noisy(seed: int) -> Plan:
     """One statement logs many names on full nodes and workers, while the fleet is split and nodes die."""
     draw, workers = random.Random(f"noisy {seed}"), WORKERS[:2]
@@ -317,6 +350,7 @@ SCENARIOS = {
     "replacement": replacement,
     "generations": generations,
     "light": light,
+    "absence": absence,
     "noisy": noisy,
     "callers": callers,
     "duplicates": duplicates,

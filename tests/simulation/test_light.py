@@ -7,7 +7,7 @@ import pytest
 from aggregator.cluster.light.delivery import Deliveries
 from node.cluster.light import conversation
 from tests.simulation.checks import all_counts_of
-from tests.simulation.plan import NAMES, WORKERS, Plan, Step, light
+from tests.simulation.plan import NAMES, WORKERS, Plan, Step, absence, light
 from tests.simulation.story import Broken, make, perform, play
 
 WORKER = WORKERS[0]
@@ -41,6 +41,11 @@ def test_errors_of_a_worker_outlive_it_and_the_disk_of_their_first_holder():
 @pytest.mark.parametrize("seed", [1, 2])
 def test_fleet_keeps_its_promises_with_light_nodes(seed):
     play(light(seed))
+
+
+@pytest.mark.long
+def test_errors_outlive_days_without_a_full_node():
+    play(absence(4))
 
 
 @pytest.mark.long

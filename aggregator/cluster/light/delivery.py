@@ -2,15 +2,25 @@
 
 A version of a page is *unsent* until one full node has it with its samples. It is *uncopied* until a receipt says that
 a neighbour has both, too. Then it is settled. To repeat a page is harmless, so a lost receipt costs only time.
+`remainder` explains what happens to a page that no full node takes in time.
 """
 
-from collections.abc import Callable, Collection, Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 
 import msgspec
 
 from aggregator.base.reason import Reason
 from aggregator.cluster.light.messages import REQUEST_BYTES
-from aggregator.counts.page import INCARNATION_CHARS, Origin, Page, PageKey, window_at, write_body
+from aggregator.cluster.light.remainder import Offered, as_offered
+from aggregator.counts.page import (
+    INCARNATION_CHARS,
+    Content,
+    Origin,
+    Page,
+    PageKey,
+    window_at,
+    write_body,
+)
 from aggregator.counts.tally import MAX_COUNT, Tally
 
 SIGN_OF_LIFE = "0" * INCARNATION_CHARS  # the incarnation of the empty page, which is not stored
@@ -28,6 +38,14 @@ class PageProgress(msgspec.Struct, array_like=True):
     missing: frozenset[str] = frozenset()  # signatures whose wanted samples were not stored yet
     has_late_sample: bool = False
     refusal: str = ""  # the name of the reason for which it waits
+    offered: tuple[
+        Offered, ...
+    ] = ()  # the newest version that a full node may have, even without a receipt
+
+    @property
+    def has_remainder(self) -> bool:
+        """If more is held than offered, the offer is forgotten, and nobody knows which occurrences are missing."""
+        return self.held <= sum(each.occurrences for each in self.offered) < self.count
 
     @property
     def is_unsent(self) -> bool:
@@ -78,6 +96,20 @@ class Deliveries(msgspec.Struct):
                 self.give_up(key, now)
             if is_gone:
                 del self.pages[key]
+            elif key.window < now - 2 * length and self.pages[key].held == self.pages[key].count:
+                self.pages[
+                    key
+                ].offered = ()  # The page is complete, and each call would store this again.
+
+    def list_overdue(self, before: float, length: int, now: float) -> list[PageKey]:
+        """The pages whose remainder must move to the present window, because full nodes will not take them."""
+        return [
+            key
+            for key, each in self.pages.items()
+            if each.has_remainder
+            and key.window != window_at(now, length)
+            and (key.window < before or key.window % length or each.refusal == Reason.BELOW_HORIZON.name)
+        ]
 
     def give_up(self, key: PageKey, now: float) -> None:
         old = self.pages[key]
@@ -124,10 +156,23 @@ class Deliveries(msgspec.Struct):
         due.sort(key=lambda pair: (bool(pair[1].refusal), not pair[1].is_unsent, -pair[0].window))
         return [key for key, _ in due]
 
+    def on_offer(self, pages: Iterable[Content]) -> dict[PageKey, tuple[Offered, ...]]:
+        """Store the deliveries before the pages are sent. Returns the earlier offers, for `take_back`."""
+        earlier: dict[PageKey, tuple[Offered, ...]] = {}
+        for page, tallies in pages:
+            progress = self.pages[page.key]
+            earlier[page.key], progress.offered = progress.offered, as_offered(tallies)
+        return earlier
+
+    def take_back(self, earlier: Mapping[PageKey, tuple[Offered, ...]]) -> None:
+        """The full node has answered that it did not take these pages."""
+        for key in earlier.keys() & self.pages.keys():
+            self.pages[key].offered = earlier[key]
+
     def on_refused(self, key: PageKey, reason: str, now: float) -> None:
         if key not in self.pages:  # it expired during the call
             return
-        if reason == Reason.BELOW_HORIZON.name:
+        if reason == Reason.BELOW_HORIZON.name and not self.pages[key].has_remainder:
             self.give_up(key, now)
         else:
             self.pages[key].refusal = reason

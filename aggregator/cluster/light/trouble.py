@@ -78,6 +78,8 @@ def explain_refusal(reason: str) -> CallTrouble:
         return CallTrouble(
             "this machine's clock is or was more than an hour ahead of a full node's", SET_CLOCK
         )
+    if reason == Reason.BELOW_HORIZON.name:
+        return CLOCK_BEHIND
     return _REJECTIONS.get(reason) or CallTrouble(
         f"a full node refused a count: {_describe(reason)}", UPGRADE
     )

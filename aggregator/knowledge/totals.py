@@ -15,6 +15,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.tally import ServiceFilter, Total, combine
 from aggregator.knowledge.first_seen import find_first_seen
 from aggregator.knowledge.periods import total_after, total_during
+from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.signature.cause import is_extension_cause
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.closing import Closing
@@ -323,6 +324,14 @@ def first_release(group: str, known: Knowledge, services: ServiceFilter | None =
     """The release in which a canonical group was first seen. It is empty if there was none, or if it is unknown."""
     first = find_first_seen(group, known, services)
     return first.release if first else ""
+
+
+def read_stored_sample(total: Total, known: Knowledge) -> ErrorRecord | None:
+    """One of the samples of these counts, if this node has a readable one."""
+    try:
+        return decode(stored) if (stored := known.ledger.archive.sample(total)) else None
+    except BadRecord:
+        return None
 
 
 def count_by_window(

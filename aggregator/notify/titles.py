@@ -4,9 +4,8 @@ from aggregator.base.text import one_line, truncate
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import Total
 from aggregator.issues.kinds.choice import find_kind
-from aggregator.knowledge.totals import Knowledge
+from aggregator.knowledge.totals import Knowledge, read_stored_sample
 from aggregator.publishing.records import publish_title
-from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_public, redact_strictly
 
 TEXT_BYTES = 300
@@ -21,12 +20,5 @@ def redact_title(title: str, total: Total) -> str:
 def write_public_title(title: str, group: str, total: Total, known: Knowledge) -> str:
     """A node has worded the title of a fault, a CI failure or a missed run, so that title stays whole."""
     if total.related_key != FAULT_KEY and not find_kind(known.shared, group).has_phases:
-        title = publish_title(title, _read_sample(total, known))
+        title = publish_title(title, read_stored_sample(total, known))
     return redact_title(title, total)
-
-
-def _read_sample(total: Total, known: Knowledge) -> ErrorRecord | None:
-    try:
-        return decode(stored) if (stored := known.ledger.archive.sample(total)) else None
-    except BadRecord:
-        return None

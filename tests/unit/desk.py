@@ -28,6 +28,7 @@ from aggregator.github.calls import (
     Steps,
 )
 from aggregator.github.failures import Failure, NotSent, Unsure
+from aggregator.issues.due.overdue import Overdue
 from aggregator.issues.due.schedule import Schedule, next_run, unsettled
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.outages.finding import Outages
@@ -81,6 +82,7 @@ class Desk:
         self.retries: dict[str, RetryState] = {}
         self.last: list[Outcome] = []
         self.schedule = Schedule(self.known)
+        self.overdue: Overdue | None = None
         self.ahead = 0.0  # seconds by which this node's clock is ahead of GitHub's
         self._author = PageWriter(Origin(node, f"{self.world.random.getrandbits(64):016x}"), WINDOW)
 
@@ -122,7 +124,7 @@ class Desk:
             for decision in finish(review):
                 self.known.shared.put_decision(decision)
         tick = self.schedule.begin(now, self.policy, self.settings.caps.day, self._nonce)
-        for key, fact in finish(self.schedule.newly_due(tick)):
+        for key, fact in finish(self.schedule.newly_due(tick, self.overdue)):
             self.known.shared.put_fact(key, fact)
         self.schedule.on_committed(tick)
         outcomes: list[Outcome] = []

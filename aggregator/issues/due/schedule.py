@@ -26,6 +26,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.github.failures import STOP
 from aggregator.issues.due.allowance import CRITICAL
+from aggregator.issues.due.overdue import Overdue
 from aggregator.issues.due.rare_jobs import find_candidate_groups
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.faults.machines import with_held_errors
@@ -120,15 +121,20 @@ class Schedule:
         self._changed |= tick.changed
         self._led.clear()
 
-    def newly_due(self, tick: Tick) -> Slowly[list[tuple[FactKey, Fact]]]:
+    def newly_due(
+        self, tick: Tick, overdue: Overdue | None = None
+    ) -> Slowly[list[tuple[FactKey, Fact]]]:
         """The changed groups that became due. All groups, if a route, threshold or decision has changed."""
-        groups = set(tick.changed)
+        unjudged = overdue.begin_run(tick.now) if overdue and not tick.is_partial else set[str]()
+        groups = unjudged | tick.changed
         if not tick.is_partial:  # The check-in of a failed run may arrive after its error was judged.
             groups |= find_candidate_groups(self._known, tick.policy)
         if not tick.is_partial and self._judged_by != self._rules(tick):
             groups.update(self._known.ledger.groups())
         # A hold can end without a further occurrence, so the next tick judges the held groups again.
-        return newly_due(self._known, groups, tick.policy, tick.now, on_held=self._changed.add)
+        return newly_due(
+            self._known, groups, tick.policy, tick.now, self._changed.add, overdue if unjudged else None
+        )
 
     def on_committed(self, tick: Tick) -> None:
         """All that is newly due in this tick is committed."""
@@ -264,6 +270,7 @@ def newly_due(
     policy: Policy,
     now: float,
     on_held: Callable[[str], None] = lambda _: None,
+    overdue: Overdue | None = None,
 ) -> Slowly[list[tuple[FactKey, Fact]]]:
     """Those of these groups that are due and not yet pending, with the fact that makes them pending.
 
@@ -281,9 +288,11 @@ def newly_due(
         for verdict in (yield from judge(group, known, policy)):
             if verdict.reason is Reason.HELD:
                 on_held(group)
-            if verdict.state != "due" or verdict.since is not None:
+            repository, is_due = verdict.repository, verdict.state == "due"
+            if overdue and repository and verdict.reason is Reason.BELOW_THRESHOLD:
+                is_due = yield from overdue.has_reached_threshold(group, repository, policy)
+            if not is_due or verdict.since is not None:
                 continue
-            repository = verdict.repository
             if waiting[repository] >= WAITING:
                 if repository not in backlogs:
                     backlogs[repository] = yield from _count_by_user(known, policy, repository, queue)

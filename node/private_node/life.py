@@ -11,19 +11,29 @@ import select
 import socket
 import sys
 import time
+from functools import partial
 from importlib import import_module
 from pathlib import Path
+from sqlite3 import Connection
 
 import structlog
 import trio
 
+from aggregator.client.connection import choose_codec
 from aggregator.client.private_node.directory import IN_USE, INVITATION, SOCKET, SPOOL
+from aggregator.client.settings import Settings
 from aggregator.cluster.invitation import BadToken
 from aggregator.cluster.light.trouble import BUSY, name_addresses
 from aggregator.reporters.exec.relay import print_line
 from aggregator.reporters.exec.time_zone import find_zone
 from aggregator.reporters.private_node.invitation import CannotStart
-from aggregator.reporters.private_node.leftovers import CHECK_IN, CHECK_SECONDS, ERROR, Leftovers
+from aggregator.reporters.private_node.leftovers import (
+    CHECK_IN,
+    CHECK_SECONDS,
+    ERROR,
+    Leftovers,
+    find_earlier_reports,
+)
 from aggregator.reporters.private_node.process import DELIVERY_SECONDS
 from aggregator.reporters.private_node.reserve import DiskReserve
 from aggregator.schedules import check_schedule
@@ -36,10 +46,13 @@ from node.config import load, places
 from node.config.live import LiveSettings
 from node.identity import IdentityError
 from node.ingest.sockets import adopt
+from node.private_node.adoption import adopt_reports
+from node.private_node.undelivered import list_check_ins, list_records
 from node.roles.common import Running
 from node.roles.light import run_role
 from node.store import open_store
-from node.store.delivery import count_undelivered, read_check_ins
+from node.store.delivery import count_undelivered
+from node.store.store import find_sessions
 
 # The other variables of the job may be meant for the user's permanent node.
 OBEYED_VARIABLES = ("AGGREGATOR_NODE_NAME", "AGGREGATOR_NODE_SERVICE_DEFAULT", "AGGREGATOR_CLIENT_")
@@ -48,6 +61,9 @@ FIRST_PAUSE = (
     1.0  # This is the pause after the first failed join, and after each once the job has ended.
 )
 LAST_CALL_SECONDS = 2.0  # With less time left, errors are safer in the spool than in a node that joins.
+ADOPT_SECONDS = (
+    2.0  # A job without errors waits this long for a join, if earlier jobs have left reports.
+)
 WARN_SECONDS = 1.5  # The node warns if a join still fails after this time.
 POLL_SECONDS = 0.01
 
@@ -60,7 +76,8 @@ def run_node(directory: Path, listener: socket.socket, leftovers: Leftovers) -> 
 
 
 def _load_remaining_files() -> None:
-    """Load what a stack trace and a check-in need, because a deploy may delete our files while the job runs."""
+    """Load what a stack trace, a check-in and the spool need, because a deploy may delete our files during the job."""
+    choose_codec()
     import_module("aggregator.output.traces")
     check_schedule(CheckIn("", "", "", "ok", 0, schedule="0 0 * * *", zone=find_zone()))
 
@@ -78,7 +95,11 @@ class _Node:
     async def run(self) -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._wait_for_job)
-            if self._has_joined() or await self._join():
+            if self._has_joined():  # The node was killed, and the fleet may have gone since the join.
+                await self._serve()
+            elif await self._join():
+                (self._directory / IN_USE).touch()
+                await trio.to_thread.run_sync(adopt_reports, str(self._directory / SPOOL))
                 await self._serve()
 
     async def _wait_for_job(self) -> None:
@@ -160,7 +181,8 @@ class _Node:
             nursery.cancel_scope.cancel()
         await trio.to_thread.run_sync(self._leftovers.take_reports)
         if not self._leftovers.has_reports():
-            self._joining.cancel()
+            wait = ADOPT_SECONDS if any(find_earlier_reports(Settings())) else 0.0
+            self._joining.deadline = min(self._joining.deadline, trio.current_time() + wait)
 
     async def _answer_clients(self) -> None:
         await trio.sleep(JOIN_SECONDS)
@@ -188,16 +210,22 @@ class _Node:
                     while self._has_waiting_client():  # noqa: ASYNC110
                         await trio.sleep(POLL_SECONDS)
             if node:
-                peer = node.peer
-                leftovers.lost[ERROR] = await store.read(lambda db: count_undelivered(db, peer))
-                leftovers.lost[CHECK_IN] = len(await store.read(read_check_ins))
                 leftovers.reason = node.explain_undelivered()
+                store.read_nowait(
+                    partial(self._keep_undelivered, node.peer, settings.config.node.machine_name)
+                )
                 self._note_unstored(node)
+
+    def _keep_undelivered(self, peer: str, machine: str, db: Connection) -> None:
+        leftovers, check_ins = self._leftovers, list_check_ins(db)
+        leftovers.counted = find_sessions(db, leftovers.list_sessions())
+        leftovers.lost[ERROR], leftovers.lost[CHECK_IN] = count_undelivered(db, peer), len(check_ins)
+        leftovers.keep(list_records(db, peer, machine, self._clock.now()), check_ins)
 
     def _note_unstored(self, node: Running) -> None:
         leftovers = self._leftovers
         if node.count_unstored(()):  # The records of some sessions may have reached the spool instead.
-            reasons = [leftovers.reason] if leftovers.lost.total() else []
+            reasons = [leftovers.reason] if leftovers.has_undelivered() else []
             reasons.append(
                 f"this job's node could not write to {self._directory.parent}. "
                 "If that disk was full, set TMPDIR to a directory on another disk"

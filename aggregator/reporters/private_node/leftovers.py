@@ -6,20 +6,28 @@ import io
 import os
 import re
 import socket
+import stat
 from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import batched
 
+from aggregator.base import limits
+from aggregator.client.connection import choose_codec, encode_record
 from aggregator.client.private_node.directory import SOCKET, SPOOL
 from aggregator.client.settings import Settings, spool_directory
 from aggregator.client.spool import RUN_SUFFIX, create_probe, is_taken, lock_file, replace_file
 from aggregator.reporters.exec.relay import print_line
 from aggregator.reporters.private_node.waiting import read_messages, spool_connections
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from aggregator.client.connection import Map
+
 ERROR, CHECK_IN = "error", "check-in"
 CHECK_SECONDS = 2.0  # Without a new client, `take_reports` is due at this interval.
-SPOOL_WARNING = (
-    "Errors in that directory arrive only if a permanent node reads it; later jobs do not deliver them"
-)
-_SESSION = re.compile("[0-9a-f]{32}")
+SPOOL_NOTE = "A later job or a permanent node delivers them, if it has the same spool"
+KEPT_AT_ONCE = 128  # A file with this many records stays below the size that a node reads.
+_SPOOL_FILE = re.compile(r"[0-9a-f]{32}\.(?:spool|check-in|taken)")
 
 
 class Leftovers:
@@ -28,6 +36,9 @@ class Leftovers:
     def __init__(self, directory: str, listener: socket.socket) -> None:
         self.lost = Counter[str]()  # The keys are `ERROR` and `CHECK_IN`.
         self.reason = ""  # This says why reports are undelivered, unless an earlier line has said it.
+        self.counted: dict[
+            bytes, int
+        ] = {}  # The node has counted the records of each session below this number.
         self._spooled = Counter[str]()
         self._directory, self._listener = directory, listener
         self._private_spool = os.path.join(directory, SPOOL)
@@ -51,10 +62,28 @@ class Leftovers:
     def has_reports(self) -> bool:
         return bool(list_reports(self._private_spool))
 
+    def has_undelivered(self) -> bool:
+        return bool(self.lost.total() or self._spooled.total())
+
     def list_sessions(self) -> set[bytes]:
         """Return the sessions that have a file in the private spool. `finish` counts their reports."""
-        names = (name.partition(".")[0] for name in list_reports(self._private_spool))
-        return {bytes.fromhex(name) for name in names if _SESSION.fullmatch(name)}
+        return set(map(_read_session, list_reports(self._private_spool))) - {b""}
+
+    def keep(self, records: Sequence[Map], check_ins: Sequence[Map]) -> None:
+        """Save what the node has counted but not delivered. These reports must be part of `lost`."""
+        codec, files = choose_codec(), dict[str, bytes]()
+        for some in batched(records, KEPT_AT_ONCE, strict=False):
+            session = os.urandom(limits.SESSION_BYTES)
+            frames = (encode_record(codec, {**each, "seq": seq}) for seq, each in enumerate(some, 1))
+            files[f"{session.hex()}.spool"] = codec.frame({"hello": 1, "session": session}) + b"".join(
+                frames
+            )
+        for each in check_ins:
+            files[f"{os.urandom(limits.SESSION_BYTES).hex()}.check-in"] = codec.frame({"check_in": each})
+        for name, data in files.items():
+            if self._save(name, data):
+                self._spooled += (saved := _count_reports(data))
+                self.lost -= saved
 
     def finish(self) -> None:
         """Move everything, and print one line if anything is undelivered."""
@@ -66,8 +95,8 @@ class Leftovers:
         fates = {f"saved in {spool_directory(self._settings)}": self._spooled, "lost": self.lost}
         if parts := [_describe(counts, fate) for fate, counts in fates.items() if counts.total()]:
             reason = f": {self.reason}" if self.reason else ""
-            warning = f". {SPOOL_WARNING}" if self._spooled.total() else ""
-            print_line("; ".join(parts) + reason + warning)
+            note = f". {SPOOL_NOTE}" if self._spooled.total() else ""
+            print_line("; ".join(parts) + reason + note)
 
     def _move_files(self, *, is_final: bool) -> None:
         # In this order, the earlier `.taken` file of a session comes before its `.spool` file.
@@ -88,6 +117,8 @@ class Leftovers:
                 name = name.replace(".spool", ".taken")
             os.unlink(path)
             data = file.read()
+        if following := self.counted.get(_read_session(name)):
+            data = _drop_counted(data, following)
         if data:  # An empty file is the probe of a program.
             (self._spooled if self._save(name, data) else self.lost).update(_count_reports(data))
 
@@ -106,6 +137,34 @@ class Leftovers:
 def list_reports(spool: str) -> list[str]:
     """An announcement is no report, so it neither delays the end of the job nor moves to the ordinary spool."""
     return [name for name in os.listdir(spool) if not name.endswith(RUN_SUFFIX)]
+
+
+def find_earlier_reports(settings: Settings) -> Iterator[str]:
+    """Yield the paths of this account's files in the ordinary spool, with each `.taken` file before its `.spool` file.
+
+    Empty files are probes. They must stay, because a job does not go on reading the spool.
+    """
+    if settings.on_absent == "drop":  # The reports could not return to the spool.
+        return
+    spool, names = spool_directory(settings), list[str]()
+    with contextlib.suppress(OSError):
+        names = os.listdir(spool)
+    for name in sorted(filter(_SPOOL_FILE.fullmatch, names), reverse=True):
+        with contextlib.suppress(OSError):
+            status = os.lstat(path := os.path.join(spool, name))
+            if stat.S_ISREG(status.st_mode) and status.st_size and status.st_uid == os.geteuid():
+                yield path
+
+
+def _read_session(name: str) -> bytes:
+    return bytes.fromhex(name.partition(".")[0]) if _SPOOL_FILE.fullmatch(name) else b""
+
+
+def _drop_counted(data: bytes, following: int) -> bytes:
+    """The next node does not know this node's sessions, so it would count these records again."""
+    messages = read_messages(io.BufferedReader(io.BytesIO(data)))
+    left = [(codec, each) for codec, each in messages if each.get("seq", following) >= following]
+    return b"".join(codec.frame(each) for codec, each in left) if len(left) > 1 else b""
 
 
 def _count_reports(data: bytes) -> Counter[str]:

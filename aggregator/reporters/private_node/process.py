@@ -26,7 +26,12 @@ from aggregator.client.settings import NO, Settings, read_word, socket_paths, sp
 from aggregator.reporters.exec.relay import ERRORS, print_line
 from aggregator.reporters.private_node.extra import has_light_extra
 from aggregator.reporters.private_node.invitation import CannotStart, load_invitation, take_variable
-from aggregator.reporters.private_node.leftovers import SPOOL_WARNING, Leftovers, list_reports
+from aggregator.reporters.private_node.leftovers import (
+    SPOOL_NOTE,
+    Leftovers,
+    find_earlier_reports,
+    list_reports,
+)
 from aggregator.reporters.private_node.reserve import DiskReserve
 
 # Both limits count from the end of the command. They leave `exec` time to end within 15 seconds.
@@ -58,7 +63,7 @@ def start_private_node() -> PrivateNode | None:
         problem = f"cannot start this job's node ({error})" if isinstance(error, OSError) else error
         spool = spool_directory(settings)
         is_spooled = settings.on_absent != "drop" and may_create(spool)
-        fate = f"go to {spool}. {SPOOL_WARNING}" if is_spooled else "are lost"
+        fate = f"go to {spool}. {SPOOL_NOTE}" if is_spooled else "are lost"
         print_line(f"{problem}. The job runs, but its errors {fate}")
         return None
 
@@ -106,6 +111,7 @@ class PrivateNode:
         return bool(
             select.select([self._listener], [], [], 0)[0]
             or list_reports(os.path.join(self._directory, SPOOL))
+            or any(find_earlier_reports(Settings()))
             or os.path.exists(os.path.join(self._directory, IN_USE))
         )
 

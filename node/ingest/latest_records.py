@@ -4,11 +4,13 @@ An order to erase reaches a light node with its next call, and it is often the n
 By then the sampler has passed over that occurrence. It finds the record here.
 """
 
+import contextlib
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from aggregator.counts.tally import Key, Seen
+from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.state.erasures import Erasures
 
 BYTES = 1024 * 1024  # then the error that occurred longest ago is forgotten
@@ -49,6 +51,12 @@ class LatestRecords:
         self._bytes += record.size
         while self._bytes > BYTES:
             self._pop(next(iter(self._records)))
+
+    def find(self, key: Key) -> ErrorRecord | None:
+        """The latest record of an error, as its program has sent it."""
+        with contextlib.suppress(KeyError, BadRecord):
+            return decode(self._records[key].frame, json=self._records[key].json)
+        return None
 
     def find_alike(self, error: Seen, since: float) -> Seen | None:
         """The recent error that another report of the same failure made. That one may have had other frames."""

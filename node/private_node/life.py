@@ -212,15 +212,18 @@ class _Node:
             if node:
                 leftovers.reason = node.explain_undelivered()
                 store.read_nowait(
-                    partial(self._keep_undelivered, node.peer, settings.config.node.machine_name)
+                    partial(self._keep_undelivered, node, settings.config.node.machine_name)
                 )
                 self._note_unstored(node)
 
-    def _keep_undelivered(self, peer: str, machine: str, db: Connection) -> None:
+    def _keep_undelivered(self, node: Running, machine: str, db: Connection) -> None:
         leftovers, check_ins = self._leftovers, list_check_ins(db)
         leftovers.counted = find_sessions(db, leftovers.list_sessions())
-        leftovers.lost[ERROR], leftovers.lost[CHECK_IN] = count_undelivered(db, peer), len(check_ins)
-        leftovers.keep(list_records(db, peer, machine, self._clock.now()), check_ins)
+        leftovers.lost[ERROR], leftovers.lost[CHECK_IN] = (
+            count_undelivered(db, node.peer),
+            len(check_ins),
+        )
+        leftovers.keep(list_records(db, node, machine, self._clock.now()), check_ins)
 
     def _note_unstored(self, node: Running) -> None:
         leftovers = self._leftovers

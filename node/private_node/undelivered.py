@@ -1,6 +1,7 @@
 """Turns what a job's node has counted, but could not deliver, back into messages for the ordinary spool.
 
-A sample has the same name as its record, so a sample with a count can stand for all occurrences of its error.
+A sample with a count stands for all occurrences of its error. But masking can change a name, as for the values that a
+database quotes. Such an error is represented by its latest record instead, which the node still has in memory.
 """
 
 import contextlib
@@ -17,6 +18,8 @@ from aggregator.cluster.light.remainder import split_page
 from aggregator.counts.page import BadPage, read_body
 from aggregator.counts.tally import Seen
 from aggregator.records.record import ErrorRecord, decode
+from aggregator.signature import sign
+from node.roles.common import Running
 from node.store.count_tables import read_pages
 from node.store.delivery import find_newest_samples, read_check_ins, read_sender_state
 from node.store.store import find_sample
@@ -29,11 +32,14 @@ def list_check_ins(db: Connection) -> list[Message]:
     return [{"time": each.pop("at"), **each} for each in waiting]
 
 
-def list_records(db: Connection, peer: str, machine: str, now: float) -> list[Message]:
-    """An error without a sample is left out. The records name this `machine`, whose faults are not the next job's."""
+def list_records(db: Connection, node: Running, machine: str, now: float) -> list[Message]:
+    """An error without any record is left out. The records name this `machine`, whose faults are not the next job's."""
     ran_on, records = {"host": machine, "boot": read_boot_id(BOOT_ID)}, list[Message]()
-    for seen in _add_up_remainder(db, peer, now):
-        if sample := _choose_sample(db, peer, seen):
+    for seen in _add_up_remainder(db, node.peer, now):
+        sample = _choose_sample(db, node.peer, seen)
+        if not sample or sign(sample).name != seen.signature:
+            sample = node.find_latest((seen.signature, seen.service, seen.user)) or sample
+        if sample:
             records += (msgspec.to_builtins(each) | {"ran_on": ran_on} for each in _repeat(sample, seen))
     return records
 

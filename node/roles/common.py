@@ -5,6 +5,8 @@ from typing import NamedTuple, Protocol
 
 import trio
 
+from aggregator.counts.tally import Key
+from aggregator.records.record import ErrorRecord
 from node.clock import Clock
 from node.cluster import fleet_file
 from node.cluster.fleet_file import FleetFile, load_fleet
@@ -38,6 +40,7 @@ class Running(NamedTuple):
     summary_line: Callable[[], str]
     explain_undelivered: Callable[[], str] = str  # A light node says why errors have stayed behind.
     count_unstored: Callable[[Container[bytes]], int] = lambda _: 0  # See `Batcher.count_unstored`.
+    find_latest: Callable[[Key], ErrorRecord | None] = lambda _: None  # See `LatestRecords.find`.
 
 
 async def open_machine(

@@ -88,6 +88,7 @@ async def run_role(
             state.summary_line,
             sender.explain_undelivered if sender else str,
             ingest.batcher.count_unstored,
+            ingest.batcher.latest.find,
         )
         await sentry.backlog.drain()
         deadline = await stop_listening(nursery, ingest, leaving)

@@ -47,8 +47,8 @@ STEEPNESS = 8  # An account that needs twice the allowed memory gets 1/256 of th
 SERVICES = 32
 # Beyond this many signatures per group, account and window, further signatures count under the group's name.
 MEMBERS = 8
-# Beyond this many places per error, service and window, the late occurrences of further releases share a place.
-LATE_RELEASES = 32
+# So many places of a window may keep late occurrences apart. They use no quota, which different errors need more.
+LANES = 1_024
 CRITICAL = limits.SEVERITIES.index("critical")
 OVERFLOW = "o1-"  # begins the name of the tally for errors without room
 OVERFLOW_NAME = OVERFLOW + "0" * 32
@@ -141,18 +141,20 @@ class PageWriter:
             self._places[key] = {}
             self._services[seen.signature, seen.user] += 1
             self._members[member] += 1
-        number = self._find_place(key, seen, known)
+            self._used.update([(seen.user, None), (seen.user, seen.service)])
+        number = self._find_place(key, seen)
         page = self._pages[number]
         page[key] = add(page.get(key), seen)
         return number
 
-    def _find_place(self, key: Key, seen: Seen, known: Callable[[str], bool]) -> int:
+    def _find_place(self, key: Key, seen: Seen) -> int:
         """Returns the number of the page. An error without room for a further lane uses its last lane."""
         lanes = self._places[key]
         lane = seen.release if is_late(seen, self._window) and seen.signature != OVERFLOW_NAME else None
         if lane in lanes:
             return lanes[lane]
-        if not lanes or ((lane is None or len(lanes) < LATE_RELEASES) and self._has_room(seen, known)):
+        taken = self._users.total()
+        if not lanes or (taken < PLACES and taken - len(self._places) < LANES):
             self._take_place(key, lane)
         return next(reversed(lanes.values()))
 
@@ -167,13 +169,12 @@ class PageWriter:
 
     def _take_place(self, key: Key, lane: Lane) -> None:
         """A page must not have the same key twice, so further lanes of an error go to the following pages."""
-        _, service, user = key
+        _, _, user = key
         start = self._users.total() // PER_PAGE
         for number in ((start + step) % PAGES for step in range(PAGES)):
             if key not in self._pages[number] and len(self._pages[number]) < TALLIES:
                 self._places[key][lane] = number
                 self._users[user] += 1
-                self._used.update([(user, None), (user, service)])
                 return
 
     def _page(self, number: int) -> Content:

@@ -14,7 +14,7 @@ from aggregator.counts.page import BODY_BYTES, PAGES, TALLIES, Page, read_body, 
 from aggregator.counts.tally import NAMES, OTHER, Seen, Tally, group_of
 from aggregator.counts.writer import (
     CRITICAL,
-    LATE_RELEASES,
+    LANES,
     LEAST_REFILL,
     MEMBERS,
     OVERFLOW,
@@ -295,9 +295,9 @@ def test_late_occurrences_have_a_tally_for_each_release() -> None:
     ]
 
 
-@pytest.mark.parametrize(("errors", "releases"), [(1, 200), (600, 20)])
+@pytest.mark.parametrize(("errors", "releases"), [(1, 200), (2_500, 3)])
 def test_late_releases_beyond_the_room_lose_no_count(errors: int, releases: int) -> None:
     pages = Pages()
     pages.write(seen(number, release=f"r{each}") for each in range(releases) for number in range(errors))
     assert pages.counts() == {name(number): releases for number in range(errors)}
-    assert len(pages.tallies()) <= min(errors * LATE_RELEASES, ROOM)
+    assert len(pages.tallies()) <= errors + LANES

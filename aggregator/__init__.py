@@ -4,6 +4,8 @@ Importing this package costs next to nothing and changes nothing: without `insta
 under `watch`) no hook is set, nothing is captured and nothing is sent.
 """
 
+import sys
+
 # type checkers know the bare name; importing typing would cost more than all of this file
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -28,7 +30,12 @@ __all__ = [
 def __getattr__(name: str) -> object:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    if name == "watch":
+    # Temporal's sandbox has its own `sys.modules`, and would load a second library that has no client.
+    outside = getattr(sys.modules, "orig", {})
+    path = "aggregator.client." + {"watch": "watch", "expect_progress": "progress"}.get(name, "api")
+    if hasattr(outside.get(path), name):
+        module = outside[path]
+    elif name == "watch":
         from aggregator.client import watch as module
     elif name == "expect_progress":
         from aggregator.client import progress as module

@@ -1,7 +1,7 @@
 """The public calls and the one client of this process.
 
-None of them raises an `Exception`, whatever its arguments are, and only `flush` waits. Without `install()`, or with
-`AGGREGATOR_DISABLED=1`, they do nothing.
+None of them raises an `Exception`, whatever its arguments are, and only `flush` waits for the node's answer. Without
+`install()`, or with `AGGREGATOR_DISABLED=1`, they do nothing.
 """
 
 from __future__ import annotations
@@ -83,7 +83,9 @@ def install(
     host               a name to send instead of the host name; "pseudonym" generates a stable name
     hooks              which of "main", "threads", "unraisable", "logging", "printed", "wait"; default all.
                        Frameworks need "logging". "printed" reports what `traceback` prints to standard error.
-                       With "wait", a thread that logs an error waits until the socket or the spool has it.
+                       With "wait", a thread that logs an error waits until the socket or the spool has it,
+                       and so does a worker of `multiprocessing.Pool` that calls `capture` or `report`.
+                       "threads" includes the failed tasks of an executor whose futures nobody reads.
                        "asyncio" is the part of "logging" that reports failed tasks which nobody awaits
     enabled            False: the call does nothing
     environment_allow  another name for `env_allow`
@@ -91,6 +93,9 @@ def install(
     global _client
     arguments = dict(locals())
     if not enabled or disabled():
+        return
+    # Temporal imports a workflow's module again for each run. The process has made this call outside the sandbox.
+    if getattr(sys.modules, "maybe_current", None) is not None:
         return
     if sys.platform == "win32" or os.name == "nt":
         _explain_windows()
@@ -157,7 +162,7 @@ def capture(
     client = _client
     if client is None:
         return ""
-    return client.capture(
+    record_id = client.capture(
         exc if exc is not None else sys.exc_info()[1],
         explicit=True,
         context=context,
@@ -169,6 +174,8 @@ def capture(
         handled=handled,
         logs=logs,
     )
+    client.hand_over_in_daemon()
+    return record_id
 
 
 def report(
@@ -190,7 +197,7 @@ def report(
     client = _client
     if client is None:
         return ""
-    return client.report(
+    record_id = client.report(
         message,
         type,
         count,
@@ -201,6 +208,8 @@ def report(
         release=release,
         logs=logs,
     )
+    client.hand_over_in_daemon()
+    return record_id
 
 
 def scope(**tags: object) -> Scope:
@@ -233,6 +242,7 @@ def statistics() -> dict[str, int | dict[str, int]]:
     """Return how many errors this process captured, sent and wrote to the spool, and how many the node acknowledged.
 
     `refused` (by the node) and `dropped` (by this library) are counted by reason. Each occurrence of an error counts.
+    The reason "hook failed" means that the library itself raised an exception while it was taking an error.
     """
     client = _client
     return {} if client is None else client.worker.counters.as_dict()

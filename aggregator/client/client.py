@@ -27,6 +27,7 @@ from aggregator.client.capture import (
 )
 from aggregator.client.deployment.announcement import announce_deployment, may_announce
 from aggregator.client.deployment.run_file import RunLock
+from aggregator.client.handover import is_daemon_process
 from aggregator.client.hooks import Hooks
 from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.ignored import is_listed
@@ -50,6 +51,7 @@ from aggregator.client.own_code import name_own_code
 from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
 from aggregator.client.shown import ShownExceptions, as_counted
+from aggregator.client.spares import SPARES, read_source
 from aggregator.client.worker import Worker
 from aggregator.output.disk_space import suggests_full_disk
 
@@ -101,6 +103,7 @@ class Client:
         self.log.length = settings.log_lines
         name_own_code(settings.own_code)
         self.hooks.set(settings.hooks)
+        SPARES.reserve()
         if may_announce():
             self._run_lock.announce(settings)
         announce_deployment(settings)
@@ -181,6 +184,7 @@ class Client:
             if will_raise or (place and is_raised_next(exception)):
                 capture.held_since = time.monotonic()
             _measure_disk_if_full(capture, messages)
+            _read_sources_if_exhausted(capture, messages)
             record_id = self._worker.put(key, capture)
         if record_id:
             for failure in list_failures(exception) if len(chain) > 1 else (exception,):
@@ -203,6 +207,12 @@ class Client:
         self.worker.release()
         if "wait" in self.settings.hooks:
             self.worker.hand_over()
+
+    def hand_over_in_daemon(self) -> None:
+        """`multiprocessing` ends a daemon, such as the worker of a pool, with a signal, so it cannot flush at exit."""
+        with contextlib.suppress(Exception):
+            if is_daemon_process() and self.hooks.is_set("wait"):
+                self.worker.hand_over()
 
     def report(self, message: str, type: str | None = None, count: int = 1, **options: Any) -> str:
         """See `api.report`. The option `place` stands for the lines of code, if they are in another program."""
@@ -313,6 +323,7 @@ class Client:
 
     def _end_program(self) -> None:
         answer = self.hooks.capture_crash()
+        self.hooks.futures.report_remaining()
         self._at_exit()
         if answer and answer.accepted:
             self.print_notice(answer)
@@ -320,6 +331,7 @@ class Client:
     def _at_exit(self) -> None:
         with contextlib.suppress(Exception):
             self.worker.flush(0.0 if self._is_node_silent else WAIT_SECONDS, closing=True)
+            SPARES.release()  # The notes for a supervisor need a descriptor, too.
             final, self._final = self._final, None
             if final and (final.accepted or (self.worker.has_handed_over and not final.is_lost)):
                 mark_reported(final.status)
@@ -338,6 +350,8 @@ class Client:
             self.log.clear()
             self._begin()
             self._worker.after_fork()
+            SPARES.release()  # A socket that the parent connects would be connected here, too.
+            SPARES.reserve()
 
 
 def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:
@@ -345,6 +359,14 @@ def _measure_disk_if_full(capture: Capture, messages: tuple[str, ...]) -> None:
     if not capture.is_foreign and suggests_full_disk(" ".join(messages)):
         with contextlib.suppress(Exception):  # The error matters more than the figure.
             capture.machine_facts = GAUGE.read_fresh_disk(time.monotonic())
+
+
+def _read_sources_if_exhausted(capture: Capture, messages: tuple[str, ...]) -> None:
+    """Fill the cache of source lines in this thread, which could take the spare that the sender frees for them."""
+    if any("Too many open files" in message for message in messages):
+        with contextlib.suppress(Exception):  # The error matters more than its source lines.
+            for file in {frame[0].co_filename for taken in capture.chain for frame in taken.frames}:
+                read_source(file)
 
 
 def _grouping(options: dict[str, Any], deployment: str) -> tuple[object, ...]:

@@ -13,6 +13,7 @@ import stat
 import time
 
 from aggregator.base import limits
+from aggregator.client.spares import SPARES, lacks_descriptor
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -145,12 +146,21 @@ class Connection:
         self._codec = codec
         self._out = bytearray()
         self._in = bytearray()
-        self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        spare = None
+        try:
+            self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        except OSError as error:
+            if not lacks_descriptor(error) or (spare := SPARES.take()) is None:
+                raise
+            self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM, 0, spare)
         try:
             self._socket.setblocking(False)
             self._connect(path)
         except OSError:
-            self._socket.close()
+            if spare is None:
+                self._socket.close()
+            else:
+                SPARES.put(self._socket.detach())
             raise
         self._identity = _identify(self._socket)
 

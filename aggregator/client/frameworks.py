@@ -12,7 +12,14 @@ import sys
 import traceback
 
 from aggregator.client.authors.formats import installers
-from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
+from aggregator.client.handover import is_daemon_process
+from aggregator.client.logs import (
+    hide_own_frame,
+    separate_threads,
+    share_with_loops,
+    share_with_pools,
+    share_with_tasks,
+)
 from aggregator.client.marks import inherit_report, pickle_with_report, replaces_line
 from aggregator.client.printed import is_drawn
 
@@ -49,6 +56,8 @@ class Frameworks:
             "rich.traceback": self._hook_rich,  # Streamlit draws its exceptions with it.
             "multiprocessing.util": self._hook_end_of_children,
             "multiprocessing.pool": lambda module: self._hook_failed_work(module.ExceptionWithTraceback),
+            "multiprocessing.reduction": self._hook_results,
+            "concurrent.futures._base": lambda module: hooks.futures.hook(module),
             "concurrent.futures.process": lambda module: self._hook_failed_work(
                 module._ExceptionWithTraceback
             ),
@@ -226,7 +235,7 @@ class Frameworks:
 
         @functools.wraps(initialise)
         def report_and_initialise(instance: Any, exception: Any, *args: Any, **kwargs: Any) -> None:
-            with contextlib.suppress(Exception):
+            with self._hooks.guard:
                 if not inherit_report(exception) and replaces_line(exception):
                     self._hooks.capture("logging", exception)  # The parent could not withdraw the line.
             initialise(instance, exception, *args, **kwargs)
@@ -240,6 +249,25 @@ class Frameworks:
             return reduced
 
         carrier.__init__, carrier.__reduce_ex__ = report_and_initialise, release_and_reduce
+
+    def _hook_results(self, reduction: Any) -> None:
+        """The worker of a `Pool` pickles each result. A hook in its queue would miss an initializer's `install()`."""
+        dumps = reduction.ForkingPickler.dumps.__func__
+
+        @functools.wraps(dumps)
+        def hand_over_and_dump(*args: Any, **kwargs: Any) -> Any:
+            if is_daemon_process() and self._hooks.is_set("wait"):
+                with contextlib.suppress(Exception):
+                    # The frame between this function and the pool is `SimpleQueue.put`.
+                    if sys._getframe(2).f_globals["__name__"] == "multiprocessing.pool":  # pyright: ignore[reportPrivateUsage]
+                        self._hooks.client.worker.end_task()
+            try:
+                return dumps(*args, **kwargs)
+            except BaseException as exception:
+                hide_own_frame(exception)
+                raise
+
+        reduction.ForkingPickler.dumps = classmethod(hand_over_and_dump)
 
     def _hook_start_of_children(self, spawn: Any) -> None:
         """A child that does not start by a fork knows nothing of an `install()` in the main function."""

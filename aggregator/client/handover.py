@@ -13,14 +13,19 @@ import threading
 ONCE_SECONDS = 0.2
 MINUTE_SECONDS = 0.5  # of all threads together
 MINUTE = 60.0
+TASK_SECONDS = 2.0  # The worker of a pool waits at most this long before it returns a result.
 # While the node is away, repeats are added up before they go to disk. So many records need not wait for that.
 SPOOLED_AT_ONCE = 128
 
 
 class Handover:
-    """A request to the sender. From `spool_at` (monotonic seconds) on, it waits for the node no longer."""
+    """A request to the sender. From `spool_at` (monotonic seconds) on, it waits for the node no longer.
 
-    def __init__(self, spool_at: float) -> None:
+    `is_urgent`: the process may be killed next, so no repeat may stay in memory.
+    """
+
+    def __init__(self, spool_at: float, is_urgent: bool = False) -> None:
+        self.is_urgent = is_urgent
         self.spool_at = spool_at
         self.done = threading.Event()
 

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from logging import LogRecord
     from typing import Any
 
+    from aggregator.client.counters import HookGuard
     from aggregator.client.settings import Settings
 
 PROCESS_EXITED = "Process %r pid:%r exited with %r"
@@ -34,9 +35,11 @@ KILLS = 1_024  # Beyond this many, the oldest kill is forgotten.
 
 
 class KilledTasks:
-    def __init__(self, report: Callable[..., str], settings: Callable[[], Settings]) -> None:
+    def __init__(
+        self, report: Callable[..., str], settings: Callable[[], Settings], guard: HookGuard
+    ) -> None:
         self.is_wanted = False
-        self._send, self._settings = report, settings
+        self._send, self._settings, self._guard = report, settings, guard
         self._celery: Any = None  # the module `celery.worker.request`
         self._reported: deque[tuple[str, int]] = deque(maxlen=KILLS)  # ids of task and process
 
@@ -54,7 +57,9 @@ class KilledTasks:
         self._observe(module.Worker, "handle_work_horse_killed", self._on_killed_job)
 
     def _observe(self, owner: type, method: str, observer: Callable[..., None]) -> None:
-        setattr(owner, method, observe(getattr(owner, method), observer, lambda: self.is_wanted))
+        setattr(
+            owner, method, observe(getattr(owner, method), observer, lambda: self.is_wanted, self._guard)
+        )
 
     def take(self, record: LogRecord) -> bool:
         """Report the kill that a log record is about. Returns False if the record is an error of its own."""

@@ -71,6 +71,7 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "call_exception_handler": (STRAY, "asyncio."),
     "_on_stray_record": (STRAY, "aggregator.client.logged.loggers"),
     "_on_unraisable": (STRAY, "aggregator.client.hooks"),
+    "report_unread": (STRAY, "aggregator.client.futures"),
     "callHandlers": (FORWARDER, "logging"),
     "_monitor": (FORWARDER, "logging.handlers"),  # It is the thread of a `QueueListener`.
     "emit": (FORWARDER, "loguru._handler"),
@@ -364,7 +365,7 @@ def share_with_tasks(application: Any) -> None:
             if _of_task.get() is log:  # the garbage collector may close a coroutine in any task
                 _of_task.set(outer)
 
-    _replace(application, "__call__", serve)
+    replace_method(application, "__call__", serve)
 
 
 def share_with_loops(module: Any) -> None:
@@ -381,7 +382,7 @@ def share_with_loops(module: Any) -> None:
             hide_own_frame(exception)
             raise
 
-    _replace(module.BaseEventLoop, "call_soon_threadsafe", call_with_log)
+    replace_method(module.BaseEventLoop, "call_soon_threadsafe", call_with_log)
 
 
 def hide_own_frame(exception: BaseException) -> None:
@@ -408,10 +409,10 @@ def _give_log(kind: Any, choose: Callable[[Log], Log]) -> None:
             with contextlib.suppress(Exception):
                 setattr(self, KEY, choose(log))
 
-    _replace(kind, "__init__", initialize_with_log)
+    replace_method(kind, "__init__", initialize_with_log)
 
 
-def _replace(kind: Any, name: str, wrapper: Callable[..., Any]) -> None:
+def replace_method(kind: Any, name: str, wrapper: Callable[..., Any]) -> None:
     """Replace a method, unless an earlier client has done so."""
     method = getattr(kind, name)
     if not hasattr(method, KEY):

@@ -80,8 +80,12 @@ def _frames(exception: BaseException) -> Iterator[FrameType]:
     yield from left[: -FRAMES - 1 : -1]
     frame: FrameType | None = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
     for _ in range(FRAMES):
-        # The garbage collector calls these two within any request, about an object of any other.
-        if frame is None or frame.f_code.co_name in ("_on_stray_record", "_on_unraisable"):
+        # The garbage collector calls these functions within any request, about an object of any other.
+        if frame is None or frame.f_code.co_name in (
+            "_on_stray_record",
+            "_on_unraisable",
+            "report_unread",
+        ):
             return
         yield frame
         frame = frame.f_back

@@ -13,6 +13,7 @@ from collections import deque
 from itertools import islice
 
 from aggregator.client.connection import encode_record
+from aggregator.client.spares import SPARES
 from aggregator.client.spool import Spool, is_taken
 
 TYPE_CHECKING = False
@@ -113,7 +114,8 @@ class Outbox:
         for _ in range(SPILL_ATTEMPTS):
             with contextlib.suppress(OSError):
                 if self.spool is None:
-                    self.spool = Spool(directory, self.session, self.hello(), self.settled + 1)
+                    with SPARES.lend(self.is_ending):
+                        self.spool = Spool(directory, self.session, self.hello(), self.settled + 1)
                 self._append_to(self.spool)
             if not (self._bytes and self.spool and is_taken(self.spool.path)):
                 break
@@ -123,6 +125,8 @@ class Outbox:
 
     def _append_to(self, spool: Spool) -> None:
         """Move as many records to the file as fit. Raises `OSError` if they must all stay in memory."""
+        if not spool.is_open():
+            return
         start, first = self._on_disk(), spool.last + 1
         with contextlib.suppress(OSError):
             for record in islice(self._records, start, None):

@@ -8,8 +8,15 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import io
 import os
 import re
+
+from aggregator.client.spares import SPARES, lacks_descriptor
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Generator
 
 FOLDERS = ("site-packages", "dist-packages")
 INSTALLERS = ("pip", "uv", "poetry")
@@ -24,12 +31,20 @@ def name_own_code(names: tuple[str, ...]) -> None:
     if names != _named:
         _named = names
         _list_own_files.cache_clear()
-        is_installed_own.cache_clear()
+        _is_installed_own.cache_clear()
+
+
+def is_installed_own(file: str) -> bool:
+    """Whether the file of a module is in a directory of installed packages, and yet belongs to the program."""
+    try:
+        return _is_installed_own(file)
+    except OSError:
+        return False
 
 
 @functools.lru_cache(maxsize=4_096)
-def is_installed_own(file: str) -> bool:
-    """Whether the file of a module is in a directory of installed packages, and yet belongs to the program."""
+def _is_installed_own(file: str) -> bool:
+    """A lack of descriptors is raised, because a cached wrong answer would rename all later errors."""
     ends = [file.rfind(f"{folder}/") + len(folder) for folder in FOLDERS if f"{folder}/" in file]
     if not ends:
         return False
@@ -46,7 +61,7 @@ def _list_own_files(root: str) -> frozenset[str]:
     """Files count, and not whole directories, because several distributions may share a namespace package."""
     files: set[str] = set()
     named = set(map(_normalize, _named))
-    with contextlib.suppress(OSError):
+    with SPARES.lend(), _skip_unreadable():
         for entry in os.listdir(root):
             name, metadata = _normalize(entry.partition("-")[0]), os.path.join(root, entry)
             if (
@@ -69,8 +84,17 @@ def _normalize(name: str) -> str:
 
 
 def _read(folder: str, name: str) -> str:
+    path = os.path.join(folder, name)
+    # Temporal's sandbox forbids the built-in `open` while a workflow runs.
+    with _skip_unreadable(), io.open(path, encoding="utf-8", errors="replace") as file:  # noqa: UP020
+        return file.read()
+    return ""
+
+
+@contextlib.contextmanager
+def _skip_unreadable() -> Generator[None]:
     try:
-        with open(os.path.join(folder, name), encoding="utf-8", errors="replace") as file:
-            return file.read()
-    except OSError:
-        return ""
+        yield
+    except OSError as error:
+        if lacks_descriptor(error):
+            raise

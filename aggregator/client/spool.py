@@ -23,6 +23,13 @@ import os
 import stat
 from itertools import islice
 
+from aggregator.base import limits
+from aggregator.client.spares import is_same_file, lacks_descriptor
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from aggregator.client.connection import Codec, Map
+
 FILE_BYTES = 16 * 1024 * 1024
 END_BYTES = 48 * 1024 * 1024  # when the program ends, because its errors cannot wait in memory any more
 DIRECTORY_FILES = 4_096  # of all processes of a user
@@ -65,6 +72,10 @@ class Spool:
         """The highest number in the file, or `first - 1` if it is empty."""
         return self.first + len(self._ends) - 2
 
+    def is_open(self) -> bool:
+        """A program that closes all descriptors may have given the number of this file to one of its own."""
+        return is_same_file(self._fd, self._identity)
+
     def append(self, frame: bytes, is_ending: bool = False) -> None:
         """Add the record `last + 1`."""
         self._write(frame, END_BYTES if is_ending else FILE_BYTES)
@@ -73,13 +84,22 @@ class Spool:
     def confirm(self, first: int) -> None:
         """Ensure that a node will find the records from `first` on. Otherwise forget them, and raise `OSError`."""
         try:
-            os.close(os.dup(self._fd))  # NFS sends the data to its server when a descriptor is closed.
+            self._send_to_server()
             if is_taken(self.path):
                 raise OSError(errno.ESTALE, "a node has taken the spool file")
         except OSError:
             del self._ends[first - self.first + 1 :]
             os.ftruncate(self._fd, self._ends[-1])
             raise
+
+    def _send_to_server(self) -> None:
+        """NFS sends the data to its server when a descriptor is closed."""
+        try:
+            os.close(os.dup(self._fd))
+        except OSError as error:
+            if not lacks_descriptor(error):
+                raise
+            os.fdatasync(self._fd)  # It is slower, but needs no descriptor.
 
     def probe_for_reader(self) -> bool:
         """Return whether a node has read the directory since the first call."""
@@ -93,7 +113,7 @@ class Spool:
         """The frame of the record `number`."""
         index = number - self.first
         start, end = self._ends[index : index + 2]
-        frame = os.pread(self._fd, end - start, start)
+        frame = os.pread(self._fd, end - start, start) if self.is_open() else b""
         if len(frame) != end - start:
             raise OSError(errno.EIO, "another process changed the spool file")
         return frame
@@ -107,7 +127,7 @@ class Spool:
     def close(self) -> None:
         """Leave the file to the node. In a forked child, the descriptor may be closed or belong to another file."""
         with contextlib.suppress(OSError):
-            if os.path.samestat(os.fstat(self._fd), self._identity):
+            if self.is_open():
                 os.close(self._fd)
         if self._probe and self._pid == os.getpid():
             with contextlib.suppress(OSError):
@@ -162,6 +182,13 @@ def replace_file(directory: str, name: str, data: bytes) -> None:
     if not os.path.exists(os.path.join(directory, name)):
         _check_room(directory)
     _publish_file(directory, name, data)
+
+
+def spool_record(directory: str, codec: Codec, record: Map) -> None:
+    """Leave one record to the node, in a session of its own. Raises `OSError`."""
+    session = os.urandom(limits.SESSION_BYTES)
+    messages = ({"hello": 1, "session": session}, {**record, "seq": 1})
+    replace_file(directory, f"{session.hex()}.spool", b"".join(map(codec.frame, messages)))
 
 
 def _publish_file(directory: str, name: str, data: bytes) -> None:

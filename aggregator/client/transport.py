@@ -15,6 +15,7 @@ from aggregator.base import limits
 from aggregator.client.connection import choose_codec, connect
 from aggregator.client.outbox import Outbox
 from aggregator.client.settings import socket_paths, spool_directory
+from aggregator.client.spares import SPARES
 from aggregator.client.spool import is_taken
 
 TYPE_CHECKING = False
@@ -81,14 +82,14 @@ class Transport:
             self._spill_at = now + SPILL_RETRY_SECONDS
 
     def _offer_spool(self, now: float) -> None:
-        """Give up the spool file if a node reads its directory, or has already taken the file."""
+        """Give up the spool file if a node reads its directory or has taken it, or if the program has closed it."""
         spool = self.outbox.spool
         if spool is None or self._link is not None:
             return
         is_due = now >= self._probe_at
         if is_due:
             self._probe_at = now + PROBE_SECONDS
-        if is_taken(spool.path) or (is_due and spool.probe_for_reader()):
+        if not spool.is_open() or is_taken(spool.path) or (is_due and spool.probe_for_reader()):
             self.outbox.leave_spool()
 
     def retry_now(self) -> None:
@@ -203,8 +204,10 @@ class Transport:
             return
         if self._owes_answer(link):
             self._lose(now)
-        else:
+        elif link.closed or SPARES.refill():
             self._hang_up()
+        else:  # The program has no free descriptor, and would take this one too.
+            self._progress_at = now
 
     def _lose(self, now: float) -> None:
         """Close the connection, and wait before the next one. Chance keeps programs from connecting all at once."""
@@ -217,6 +220,7 @@ class Transport:
         if self._link is not None:
             self._link.close()
             self._link = None
+        SPARES.refill()
 
     def close(self) -> None:
         """Close all descriptors, and leave the spool to the node."""

@@ -20,6 +20,7 @@ from aggregator.client.access import explain_denial
 from aggregator.client.counters import Counters
 from aggregator.client.handover import (
     ONCE_SECONDS,
+    TASK_SECONDS,
     Handover,
     WaitBudget,
     is_daemon_process,
@@ -77,6 +78,7 @@ class Worker:
         self._latest = threading.local()  # `is_folded` describes the last error of each thread.
         self._thread = 0  # the id of the one that sends
         self._running = False
+        self._captured = 0  # So many errors were captured when the last task of a pool ended.
         self._lost = 0  # errors that an earlier flush has answered for
         # the program ends, and an error may wait so many seconds for the node
         self._end: float | None = None
@@ -183,10 +185,16 @@ class Worker:
     def send_now(self, seconds: float) -> None:
         """Wait until the socket or the spool has all errors, whatever the budget, because SIGKILL is imminent."""
         self.release()
-        self._wait_for_handover(seconds)
+        self._wait_for_handover(seconds, is_urgent=True)
 
-    def _wait_for_handover(self, seconds: float) -> None:
-        handover = Handover(time.monotonic() + min(seconds, ONCE_SECONDS) / 2)
+    def end_task(self) -> None:
+        """Send the errors of a pool's task before its result, because the parent may then kill this process."""
+        before, self._captured = self._captured, self.counters.captured
+        if self._captured != before:
+            self.send_now(TASK_SECONDS)
+
+    def _wait_for_handover(self, seconds: float, is_urgent: bool = False) -> None:
+        handover = Handover(time.monotonic() + min(seconds, ONCE_SECONDS) / 2, is_urgent)
         with self._lock:
             if not self._running:
                 return

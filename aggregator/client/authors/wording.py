@@ -6,13 +6,13 @@ Everything here runs in the sender thread, and only for texts that are sent.
 
 from __future__ import annotations
 
-import linecache
 from dis import get_instructions
 from functools import lru_cache
 from itertools import pairwise
 
 from aggregator.base import limits
 from aggregator.client.capture import is_library
+from aggregator.client.spares import read_source
 from aggregator.redact.gaps import GAP, OMITTED, find_literals, list_words
 from aggregator.redact.shapes import lazy_pattern
 
@@ -35,7 +35,7 @@ _literals: dict[tuple[int, int], tuple[tuple[str, ...], CodeType]] = {}
 
 @lru_cache(maxsize=64)
 def _read_words(file: str) -> frozenset[str]:
-    source = "".join(linecache.getlines(file))[:_FILE_CHARS]
+    source = "".join(read_source(file))[:_FILE_CHARS]
     return frozenset(
         word for word in list_words(_PROSE().sub(" ", source)) if len(word) <= limits.WORD_CHARS
     )

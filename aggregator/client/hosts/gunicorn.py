@@ -71,7 +71,8 @@ class Gunicorn:
         setattr(sys.modules["gunicorn.config"].Config, name, hook)
 
     def _wrap(self, function: Callable[..., Any], observer: Callable[..., None]) -> Callable[..., Any]:
-        return observe(function, observer, lambda: self._client.hooks.is_set("logging"))
+        hooks = self._client.hooks
+        return observe(function, observer, lambda: hooks.is_set("logging"), hooks.guard)
 
     # These methods run in a worker.
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 
 TYPE_CHECKING = False
@@ -10,15 +9,20 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
+    from aggregator.client.counters import HookGuard
+
 
 def observe(
-    function: Callable[..., Any], observer: Callable[..., None], is_wanted: Callable[[], bool]
+    function: Callable[..., Any],
+    observer: Callable[..., None],
+    is_wanted: Callable[[], bool],
+    guard: HookGuard,
 ) -> Callable[..., Any]:
     """Return a wrapper of `function` that first calls `observer` with the positional arguments."""
 
     @functools.wraps(function)
     def observe_and_call(*args: Any, **kwargs: Any) -> Any:
-        with contextlib.suppress(Exception):  # Another version of the server may pass other arguments.
+        with guard:  # Another version of the server may pass other arguments.
             if is_wanted():
                 observer(*args)
         return function(*args, **kwargs)

@@ -186,7 +186,7 @@ class LoggedErrors:
                 call.read_structlog()
             self._report_call(call, hook)
         except Exception:
-            return
+            self._hooks.guard.count_drop()
         finally:
             self._logged.is_busy = False
 

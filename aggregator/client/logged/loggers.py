@@ -104,8 +104,14 @@ class Loggers:
                     functools.partial(_read_texts, record, given.error)
                 )
         except Exception:  # The program must be able to log.
+            self._count_lost_error(record)
             return None
         return given
+
+    def _count_lost_error(self, record: logging.LogRecord) -> None:
+        with contextlib.suppress(Exception):  # A record that was made by hand may have no level.
+            if record.levelno >= logging.ERROR:
+                self._hooks.guard.count_drop()
 
     def _on_stray_record(self, record: logging.LogRecord, given: GivenRecord) -> None:
         """An event loop logs a failed task, perhaps within another request. `logs` and `origin` name this method."""
@@ -135,7 +141,8 @@ class Loggers:
             if given.error and not self._is_noise(given.error, text):
                 self._errors.report(_read_record(given.error, record, text))
         except Exception:  # The program must be able to log.
-            return
+            if given.error:
+                self._hooks.guard.count_drop()
 
     def _is_noise(self, record: logging.LogRecord, text: str) -> bool:
         """Whether a record of level error is about a caller's mistake, or repeats another report."""
@@ -190,7 +197,7 @@ class Loggers:
         except Exception:  # noqa: S110 - The program must be able to log, and `suppress` slows down every line.
             pass
         if record["level"].no >= logging.ERROR:
-            with contextlib.suppress(Exception):
+            with self._hooks.guard:
                 self._errors.report(_read_loguru_record(record, given, text))
 
     def _keep_loguru_line(self, record: Any, text: str) -> None:
@@ -232,14 +239,15 @@ class Loggers:
     def _on_structlog_line(self, rendered: object, level: str) -> Finish | None:
         if not self._hooks.is_set("logging"):
             return None
-        with contextlib.suppress(Exception):  # The program must be able to log.
+        is_error = level in ("ERROR", "CRITICAL")
+        with self._hooks.guard if is_error else contextlib.suppress(Exception):
             notice_fork()
             if call := find_structlog_call(depth=3):
                 text = (
                     rendered.decode(errors="replace") if isinstance(rendered, bytes) else str(rendered)
                 )
                 self._keep_structlog_line(call, text, level)
-            if level in ("ERROR", "CRITICAL"):
+            if is_error:
                 return self._errors.begin(LogCall(str(rendered), "", None, (), {}))
         return None
 

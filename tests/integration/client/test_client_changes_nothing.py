@@ -184,3 +184,51 @@ def test_structlog_names_the_same_caller_with_and_without_the_library(tmp_path):
         assert [line.split()[0] for line in ran.stdout.splitlines()] == ["func_name='ship'"] * 2, (
             ran.stderr
         )
+
+
+FUTURES = """
+import gc, sys, traceback, weakref, aggregator
+aggregator.install("shop")
+from concurrent.futures import Future, ThreadPoolExecutor
+gc.disable()
+class Parcel: pass
+def weigh(parcel): raise KeyError("grams")
+with ThreadPoolExecutor(1) as pool:
+    parcels = [Parcel(), Parcel()]
+    read, unread = [pool.submit(weigh, each) for each in parcels]
+    for call in (read.result, lambda: list(pool.map(weigh, [0]))):
+        try: call()
+        except KeyError as error: print(traceback.format_exc(), vars(error))
+print(type(unread), repr(unread).split()[3:], unread.done(), read.cancel())
+references = [weakref.ref(each) for each in (read, unread, *parcels)]
+del read, unread, parcels, call
+print([each() is None for each in references])
+pending = Future()
+pending.add_done_callback(lambda _: sys.exit(3))
+try: pending.cancel()
+except SystemExit: print(traceback.format_exc(), pending.cancelled())
+"""
+DESCRIPTORS = """
+import os, subprocess, sys, aggregator
+aggregator.install("shop")
+print([os.open(os.devnull, os.O_RDONLY) for _ in range(3)], flush=True)
+subprocess.run(["ls", "/proc/self/fd"], close_fds=False)
+os.closerange(3, 256)
+files = [os.open(os.devnull, os.O_RDONLY) for _ in range(30)]
+def check():
+    print(files, all(os.path.samestat(os.fstat(each), os.stat(os.devnull)) for each in files), flush=True)
+if not os.fork():
+    check()
+    os._exit(0)
+os.wait()
+aggregator.report("the belt is slow")
+aggregator.client.api.uninstall()
+check()
+"""
+
+
+@pytest.mark.parametrize("program", [FUTURES, DESCRIPTORS], ids=["futures", "descriptors"])
+def test_futures_and_descriptors_behave_the_same_with_and_without_the_library(tmp_path, program):
+    alone, watched = run_twice(tmp_path, program)
+    assert (alone.returncode, alone.stderr) == (0, "")
+    assert (watched.returncode, watched.stdout, watched.stderr) == (0, alone.stdout, "")

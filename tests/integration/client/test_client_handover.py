@@ -95,3 +95,41 @@ def test_failure_that_a_worker_shows_and_raises_counts_once(tmp_path, report, me
     with FakeNode(tmp_path / "ingest.sock") as node:
         run(tmp_path, code)
     assert [each["type"] for each in node.records] == ["ZeroDivisionError"]
+
+
+POOL = """
+import asyncio, multiprocessing, aggregator, aggregator.client.handover as handover
+handover.ONCE_SECONDS = 60
+handover.MINUTE_SECONDS = 0  # The budget for waiting is used up.
+async def grind(sack):
+    try: 1 / 0
+    except Exception: aggregator.capture()
+def work(sack):
+    aggregator.client.worker.TASK_SECONDS = 60
+    asyncio.run(grind(sack))
+with multiprocessing.get_context("fork").Pool(1, aggregator.install) as pool:
+    pool.map(work, range(300), chunksize=2)
+"""
+
+
+@pytest.mark.long
+def test_worker_of_a_pool_hands_over_its_errors_before_its_result(tmp_path):
+    run(tmp_path, POOL)
+    records = [each for path in (tmp_path / "spool").glob("*.spool") for each in read_spool(path)[1]]
+    assert sum(each.get("count", 1) for each in records) == 300
+
+
+@pytest.mark.long
+def test_daemon_process_hands_over_what_it_reports_at_once(tmp_path):
+    run(tmp_path, """
+        import multiprocessing, os, aggregator, aggregator.client.handover as handover
+        aggregator.install("mill")
+        handover.ONCE_SECONDS = handover.MINUTE_SECONDS = 60
+        def grind():
+            aggregator.report("the sack is torn")
+            os.kill(os.getpid(), 9)
+        child = multiprocessing.get_context("fork").Process(target=grind, daemon=True)
+        child.start()
+        child.join()
+    """)  # fmt: skip
+    assert count_spooled(tmp_path) == 1

@@ -1,0 +1,130 @@
+"""The failed task of an executor is reported if nobody reads its future."""
+
+import textwrap
+
+import pytest
+
+from tests.integration.client.reports import count, report
+
+HEAD = """
+import asyncio, gc, os, threading, time
+from concurrent.futures import *
+pool = ThreadPoolExecutor(1)
+def fail(name):
+    raise type(name, (Exception,), {})()
+def settle():
+    pool.submit(int).result()
+    gc.collect()
+def failed(name, task=fail):
+    future = pool.submit(task, name)
+    wait([future])
+    return future
+"""
+
+
+def report_futures(folder, code):
+    return report(folder, HEAD + textwrap.dedent(code))
+
+
+def test_only_unread_failures_are_reported_and_each_once(tmp_path):
+    records = report_futures(tmp_path, """
+        pool.submit(fail, "Forgotten")
+        repr(failed("Shown"))
+        wait([failed("WaitedFor")], return_when=FIRST_EXCEPTION)
+        list(as_completed([pool.submit(fail, "Completed")]))
+        failed("CalledBack").add_done_callback(id)
+        pool.map(fail, ["Mapped"] * 2)
+        kept = failed("AliveAtExit")
+
+        failed("Read").exception()
+        failed("ReadByCallback").add_done_callback(Future.exception)
+        failed("Cancelled").cancel()
+        pool.submit(sys.exit)
+        Future().set_exception(KeyError("no executor has made this future"))
+        try: pool.submit(fail, "Raised").result()
+        except Exception: pass
+        results = pool.map(fail, ["Abandoned"] * 3)
+        settle()
+        try: list(results)
+        except Exception: pass
+
+        def log_and_fail(name):
+            try: fail(name)
+            except Exception: log.exception("no batch"); raise
+        failed("Logged", log_and_fail)
+
+        async def main():
+            loop = asyncio.get_running_loop()
+            await asyncio.wait([loop.run_in_executor(pool, fail, "NeverAwaited")])
+            await asyncio.wait([asyncio.wrap_future(failed("Wrapped"))])
+            await asyncio.gather(asyncio.to_thread(fail, "Awaited"), return_exceptions=True)
+        asyncio.run(main())
+        settle()
+    """)  # fmt: skip
+    once = "Forgotten Shown WaitedFor Completed CalledBack AliveAtExit Logged NeverAwaited Wrapped"
+    assert count(records) == dict.fromkeys(once.split(), 1) | {"Mapped": 2}
+
+
+@pytest.mark.long
+def test_failure_has_the_log_of_its_task_and_not_of_the_job_that_collects_it(tmp_path):
+    (record,) = report_futures(tmp_path, """
+        with aggregator.scope(order=1):
+            log.warning("packing")
+            future = failed("Torn")
+        settle()
+        with aggregator.scope(customer=2):
+            log.warning("billing")
+            del future
+    """)  # fmt: skip
+    assert [line.partition(": ")[2] for line in record["logs"]] == ["packing"]
+    assert record["context"]["tags"] == {"order": "1"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("hold", "expected"), [(60, "Torn"), (-1, "no sack")])
+def test_task_that_logs_a_sentence_and_raises_counts_once(tmp_path, hold, expected):
+    records = report_futures(tmp_path, f"""
+        from aggregator.client import futures, queue
+        futures.HOLD_SECONDS = queue.HOLD_SECONDS = {hold}
+        def pack(name):
+            try: fail(name)
+            except Exception: log.error("no sack"); raise
+        kept = failed("Torn", pack)
+    """)  # fmt: skip
+    assert count(records) == {expected: 1}
+
+
+@pytest.mark.long
+def test_forked_child_and_removed_library_report_no_future(tmp_path):
+    records = report_futures(tmp_path, """
+        first, second = failed("OfParent"), failed("OfParent")
+        settle()
+        if not os.fork():
+            del first
+            os._exit(0)
+        os.wait()
+        del first, second
+        kept = failed("BeforeRemoval")
+        aggregator.client.api.uninstall()
+        failed("WhileRemoved")
+        settle()
+        aggregator.install("shop")
+        failed("Reinstalled")
+        kept.exception()
+    """)  # fmt: skip
+    assert count(records) == {"OfParent": 2, "Reinstalled": 1}
+
+
+@pytest.mark.long
+def test_task_in_another_process_counts_once(tmp_path):
+    records = report_futures(tmp_path, """
+        def log_and_divide():
+            try: 1 / 0
+            except Exception: log.exception("no batch"); raise
+        if __name__ == "__main__":
+            with ProcessPoolExecutor(1) as processes:
+                processes.submit(weigh)
+                processes.submit(log_and_divide)
+                processes.submit(int, "read").exception()
+    """)  # fmt: skip
+    assert count(records) == {"KeyError": 1, "ZeroDivisionError": 1}

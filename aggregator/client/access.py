@@ -11,6 +11,10 @@ from aggregator.client import settings as places
 from aggregator.client.private_node.directory import find_private_spool, is_private_socket
 from aggregator.client.settings import Settings, socket_paths, spool_directory
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
 DENIED = (
     "aggregator: this program may use neither the node's socket nor its spool, so it reports nothing."
 )
@@ -19,9 +23,9 @@ UNMAPPED = 65534  # PrivateUsers= shows all other groups as this one
 DATABASE = "state.db"  # of a user's own node, beside its spool
 
 
-def is_spool_read(settings: Settings) -> bool:
+def is_spool_read(settings: Settings, environ: Mapping[str, str] = os.environ) -> bool:
     """False for the spool in the home folder, if the machine's node runs as another user."""
-    directory = spool_directory(settings)
+    directory = spool_directory(settings, environ)
     if directory in (settings.spool, places.SYSTEM_SPOOL, find_private_spool(settings.socket)):
         return True
     if os.path.exists(os.path.join(os.path.dirname(directory), DATABASE)):

@@ -11,9 +11,12 @@ from typing import Any
 import msgspec
 
 from aggregator.base import limits
+from aggregator.client.access import is_spool_read
+from aggregator.client.connection import JsonLines
 from aggregator.client.private_node.directory import has_private_node
-from aggregator.client.settings import read_variable
-from aggregator.redact import redact_text
+from aggregator.client.settings import Settings, read_variable, spool_directory
+from aggregator.client.spool import spool_record
+from aggregator.redact import redact_context, redact_text
 from node.api.client import Unreachable
 from node.api.words.answers import safe
 from node.cli.command import Answer, Cli, Problem, Usage
@@ -29,6 +32,10 @@ START = "start a node with `aggregator node`, or specify its socket with AGGREGA
 class Reported(msgspec.Struct, frozen=True):
     signature: str
     issue: str  # URL; empty: there is none yet
+
+
+class Absent(Unreachable):
+    """No connection was made, so no node can have counted the record."""
 
 
 def report(
@@ -58,19 +65,45 @@ def report(
     }
     given = {
         "type": kind,
-        "service": service,
-        "release": release,
+        "service": service or read_variable("AGGREGATOR_SERVICE", cli.environment),
+        "release": release or read_variable("AGGREGATOR_RELEASE", cli.environment),
         "environment": environment or read_variable("AGGREGATOR_ENVIRONMENT", cli.environment),
         "severity": severity,
         "fingerprint": fingerprint,
     }
     record |= {name: value for name, value in given.items() if value}
-    reported = send(cli.places.ingest, record)
+    try:
+        reported = send(cli.places.ingest, record)
+    except Absent as absent:
+        directory = _spool(cli, record, absent)
+        return Answer(Reported("", ""), safe(f"No node runs, so the error waits in {directory}."))
     if not reported.signature:
         return Answer(reported, "The error waits until this job's node has joined the fleet.")
     # A light node knows no issues.
     outlook = "counted" if is_private or why_file_is_not_full(cli) else "no issue yet"
     return Answer(reported, safe(f"{reported.signature}: {reported.issue or outlook}"))
+
+
+def _spool(cli: Cli, record: dict[str, Any], absent: Absent) -> str:
+    """Leave the record where the library would, and return that directory. Raises `absent` if no node would get it."""
+    from aggregator.client.build import BOOT_ID, read_boot_id  # It is slow to load.
+
+    configured = str(cli.places.spools[0]) if cli.loaded.config.ingest.spool else None
+    settings = Settings(cli.environment, spool=configured)
+    if settings.on_absent == "drop" or not is_spool_read(settings, cli.environment):
+        raise absent
+    # The node redacts what it receives, but this record reaches the disk first.
+    record = record | {"context": redact_context(record["context"])}
+    record["fingerprint"] = [redact_text(part) for part in record.get("fingerprint", ())]
+    if boot := read_boot_id(BOOT_ID):  # The node may run on another host, and read a shared spool.
+        record["ran_on"] = {"host": record["context"]["host"], "boot": boot}
+    directory = spool_directory(settings, cli.environment)
+    try:
+        spool_record(directory, JsonLines(), record)
+    except OSError as error:
+        reason = f"no node runs, and the error cannot be saved in {directory} ({error.strerror})"
+        raise Unreachable(cli.places.ingest, reason, START) from None
+    return directory
 
 
 def read_input() -> dict[str, Any]:
@@ -114,8 +147,10 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
     """Send a record to the ingest socket: one line of JSON, and one back. Raises `Unreachable` and `Problem`."""
     with socket.socket(socket.AF_UNIX) as stream:
         stream.settimeout(SECONDS)
+        failure = Absent
         try:
             stream.connect(str(path))
+            failure = Unreachable
             stream.sendall(msgspec.json.encode(record) + b"\n")
             with stream.makefile("rb") as answers:
                 answer = msgspec.json.decode(answers.readline(ANSWER_BYTES), type=dict[str, Any])
@@ -123,7 +158,7 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
             remedy = "add this account to the socket's group, and log in again"
             raise Unreachable(path, "this account may not report errors", remedy) from None
         except (OSError, msgspec.DecodeError) as error:
-            raise Unreachable(path, f"no node accepts errors there ({error})", START) from None
+            raise failure(path, f"no node accepts errors there ({error})", START) from None
     if answer.get("error"):
         raise Problem(f"{path}: the node is not accepting errors ({answer['error']}): try again later")
     for refused in answer.get("refused", ()):

@@ -14,7 +14,7 @@ import time
 
 from aggregator.base import limits
 from aggregator.client.connection import LENGTH_BYTES, JsonLines, choose_codec
-from aggregator.client.spool import replace_file
+from aggregator.client.spool import spool_record
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -44,9 +44,7 @@ def _spool_records(connection: socket.socket, spool: str) -> None:
         for codec, record in read_messages(file):
             if "hello" in record:
                 return
-            session = os.urandom(limits.SESSION_BYTES)
-            messages = ({"hello": 1, "session": session}, {"time": time.time(), **record, "seq": 1})
-            replace_file(spool, f"{session.hex()}.spool", b"".join(map(codec.frame, messages)))
+            spool_record(spool, codec, {"time": time.time(), **record})
             with contextlib.suppress(OSError):  # A script need not read the answers.
                 os.write(connection.fileno(), codec.frame({"ack": 1}))
             if time.monotonic() > deadline:

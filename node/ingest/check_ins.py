@@ -1,5 +1,7 @@
 """Reads, checks and redacts the check-ins of scheduled jobs, for all entrances."""
 
+import os
+import re
 from collections.abc import Callable
 from typing import Annotated, Literal
 
@@ -20,6 +22,7 @@ Text = Annotated[str, msgspec.Meta(max_length=limits.NAME_CHARS)]
 
 CHECK_IN_BYTES = 16 * 1024  # of a frame
 LONGEST_RUN = 366 * 86_400  # seconds
+_CONTAINER_ID = re.compile(r"[0-9a-f]{12}")  # Docker and Podman use it as the host name.
 
 
 class SentCheckIn(msgspec.Struct, frozen=True):
@@ -55,8 +58,12 @@ def read_check_in(frame: memoryview, json: bool) -> SentCheckIn | None:
         raise BadRecord(brief(f"check-in cannot be read: {error}")) from None
 
 
-def accept_check_in(sent: SentCheckIn, service: str, oldest: float, now: float) -> CheckIn:
-    """A bad schedule stays, so that the fleet can warn of it. `service`: the default. Raises `BadRecord`."""
+def accept_check_in(sent: SentCheckIn, service: str, machine: str, oldest: float, now: float) -> CheckIn:
+    """A bad schedule stays, so that the fleet can warn of it. Raises `BadRecord`.
+
+    `service` is the default. `machine` is this node's name, which stands for its host and that host's containers.
+    """
+    is_local = sent.machine in ("", os.uname().nodename) or _CONTAINER_ID.fullmatch(sent.machine)
     if not sent.name.strip():
         raise BadRecord("check-in has an empty name: give the job a name")
     schedule, zone = translate_timer(sent.schedule, sent.zone)
@@ -67,7 +74,7 @@ def accept_check_in(sent: SentCheckIn, service: str, oldest: float, now: float) 
         result=sent.result,
         at=int(now if sent.time is None else min(max(sent.time, oldest), now)),
         seconds=round(min(sent.seconds, LONGEST_RUN)),
-        machine=_clean(sent.machine),
+        machine=_clean(machine if is_local else sent.machine),
         every=_fit(sent.every),
         schedule=_fit(schedule),
         zone=_fit(zone),

@@ -9,6 +9,7 @@ import pytest
 import trio
 
 from node.ingest import sentry_check_ins
+from node.ingest.check_ins import SentCheckIn, accept_check_in
 from node.store import StoreError, Trouble
 from tests import forked
 from tests.integration.kit import NOW, FakeClock, ingesting
@@ -49,6 +50,19 @@ async def run_job(tmp_path, *options, status=0, **variables):
     done = await trio.to_thread.run_sync(partial(forked.run, command, env=environment, cwd=tmp_path))
     assert (done.returncode, done.stdout) == (status, "done\n"), done.stderr
     return [line for line in done.stderr.splitlines() if line.startswith("aggregator exec:")]
+
+
+@pytest.mark.parametrize(
+    ("sent", "machine"),
+    [
+        ("", "web1"),
+        (os.uname().nodename, "web1"),
+        ("3f2a9c41be07", "web1"),
+        ("other-host", "other-host"),
+    ],
+)
+def test_runs_on_the_host_and_in_its_containers_have_the_name_of_the_node(sent, machine):
+    assert accept_check_in(SentCheckIn("backup", machine=sent), "db", "web1", 0, NOW).machine == machine
 
 
 @pytest.mark.long

@@ -35,6 +35,7 @@ FEATURES = {
     "upgrades": "which errors an upgrade has renamed",
     "callers": "which errors are callers of one faulty function",
     "duplicates": "which issues a person has closed as duplicates",
+    "job-machines": "which machines have stopped running a scheduled job",
 }
 
 

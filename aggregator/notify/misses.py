@@ -29,10 +29,15 @@ def choose_kind(is_repeat: bool, has_issue: bool, wanted: Container[str]) -> str
 def describe_miss(event: Event, job: ScheduledJob, known: Knowledge) -> Slowly[Event]:
     """The event names the job's machine, not the one that counted the miss."""
     machines = [harmless(job.run.machine)] if job.run.machine else []
+    if job.missing:
+        machines = [harmless(each) for each in job.missing.names]
     expected = f"missed run of {clock_time(job.miss.expected, job.miss.noticed)} UTC"
-    event = replace(event, text=" on ".join([expected, *machines]), reason=Reason.JOB_LATE.name)
+    text = (
+        expected if job.missing else " on ".join([expected, *machines])
+    )  # The title names missing ones.
+    event = replace(event, text=text, reason=Reason.JOB_LATE.name)
     return replace(
         (yield from describe(event, known, since=job.miss.expected)),
         machines=machines,
-        machine_count=len(machines),
+        machine_count=job.missing.total if job.missing else len(machines),
     )

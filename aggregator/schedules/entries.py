@@ -17,12 +17,12 @@ TEXT_CHARS = 128
 
 
 def read_job(shared: SharedState, group: str) -> ScheduledJob | None:
-    return shared.read(kinds.JOB, group)
+    return shared.read(kinds.JOB, group) or shared.read(kinds.JOB_MISSING, group)
 
 
 def is_job(shared: SharedState, group: str) -> bool:
     """Whether this error, with all that are merged with it, stands for missed runs."""
-    return all(shared.read(kinds.JOB, each) for each in joined(shared, group))
+    return all(read_job(shared, each) for each in joined(shared, group))
 
 
 def find_job(shared: SharedState, group: str) -> ScheduledJob | None:
@@ -34,7 +34,8 @@ def find_job(shared: SharedState, group: str) -> ScheduledJob | None:
 
 
 def decide_job(shared: SharedState, group: str, job: ScheduledJob, origin: str) -> Decision:
-    made = shared.decide(*kinds.JOB.change(group, value=job), origin)
+    kind = kinds.JOB_MISSING if job.missing else kinds.JOB
+    made = shared.decide(*kind.change(group, value=job), origin)
     return replace(made, version=max(made.version, 1000 * max(job.run.ended, job.removed)))
 
 

@@ -5,6 +5,7 @@ from functools import lru_cache
 from hashlib import blake2b
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator.base import limits
 from aggregator.base.text import rfc3339
@@ -14,12 +15,14 @@ from aggregator.records.record import ErrorRecord
 from aggregator.schedules.plans import MOST_JOBS, Expected, describe_plan, expect
 from aggregator.signature import sign
 from aggregator.signature.cause import JOB_FINGERPRINT
-from aggregator.state.jobs import Miss, ScheduledJob
+from aggregator.state import SharedState, kinds
+from aggregator.state.jobs import Miss, MissingMachines, ScheduledJob
 
 SEVERITY = "high"
 # seconds in which check-ins and counts from spools, light nodes and neighbours reach a node
 PATIENCE = 120
 ALTERNATING = 2 * 86_400  # seconds for which a job with two schedules shows a warning
+IN_TITLE = 3  # machines
 
 
 def expect_next(job: ScheduledJob) -> Expected | None:
@@ -43,7 +46,7 @@ def find_problem(job: ScheduledJob) -> str:
 
 def find_miss(job: ScheduledJob, now: float) -> Miss | None:
     """A miss that the job's entry does not have yet."""
-    if job.is_late or not job.is_watched:
+    if job.is_late or job.missing or not job.is_watched:
         return None
     expected = expect_next(job)
     if expected is None or int(now) <= expected.deadline:
@@ -65,6 +68,27 @@ def group_of(job: ScheduledJob) -> str:
     return _sign(_fingerprint(job))
 
 
+def group_of_missing(job: ScheduledJob) -> str:
+    """The name of the error about the job's missing machines."""
+    return group_of(replace(job, missing=MissingMachines()))
+
+
+def list_missing(missing: MissingMachines, most: int = IN_TITLE) -> str:
+    """`web2 and web3`, or `web2, web3, web4 and 5 more`."""
+    names = list(missing.names[:most])
+    if missing.total > len(names):
+        names.append(f"{missing.total - len(names)} more")
+    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
+
+
+def with_machine_names(title: str, group: str, shared: SharedState) -> str:
+    """Counts keep the title of their first occurrence, so the names of missing machines come from the shared state."""
+    job = shared.read(kinds.JOB_MISSING, group)
+    if not job or not job.missing:
+        return title
+    return f"{job.name} did not run on {list_missing(job.missing)}: {record_of(job).message}"
+
+
 def record_of(job: ScheduledJob) -> ErrorRecord:
     facts = {
         "name": job.name,
@@ -73,10 +97,12 @@ def record_of(job: ScheduledJob) -> ErrorRecord:
     }
     if job.run.ended:
         facts |= {"last_run": rfc3339(job.run.ended), "last_machine": job.run.machine}
+    if job.missing:
+        facts["missing"] = list_missing(job.missing, len(job.missing.names))
     of = f" of {job.service}" if job.service not in ("", job.name) else ""
     within = f" ({job.environment})" if job.environment else ""
     return ErrorRecord(
-        type=f"{job.name} did not run",
+        type=f"{job.name} did not run{' on some machines' if job.missing else ''}",
         message=f"scheduled job{of}{within}",
         severity=SEVERITY,
         service=job.service,
@@ -96,9 +122,9 @@ def total_of_miss(job: ScheduledJob) -> Total:
 
 def _fingerprint(job: ScheduledJob) -> tuple[str, ...]:
     digest = blake2b(msgspec.json.encode([job.service, job.name, job.environment]), digest_size=8)
-    return JOB_FINGERPRINT, digest.hexdigest()
+    return JOB_FINGERPRINT, digest.hexdigest(), *(["machines"] if job.missing else [])
 
 
-@lru_cache(maxsize=MOST_JOBS)
+@lru_cache(maxsize=2 * MOST_JOBS)
 def _sign(fingerprint: tuple[str, ...]) -> str:
     return sign(ErrorRecord(message="", fingerprint=list(fingerprint))).group

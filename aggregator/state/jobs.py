@@ -32,6 +32,10 @@ class JobRun(NamedTuple):
     seconds: Seconds = 0
     machine: Name = ""
 
+    @property
+    def started(self) -> int:
+        return self.ended - self.seconds
+
 
 class Miss(NamedTuple):
     after: Seconds = 0  # the job's `seen` at that time, which identifies the miss
@@ -40,7 +44,20 @@ class Miss(NamedTuple):
     noticed: Seconds = 0
 
 
+class MissingMachines(NamedTuple):
+    """The machines that have stopped running a job. When all are back, it keeps the names of the last ones."""
+
+    changed: Seconds = 0  # rises with each version
+    names: tuple[Name, ...] = ()  # only the first ones
+    total: int = 0
+
+
 class ScheduledJob(msgspec.Struct, frozen=True):
+    """An entry with `missing` is no job of its own: it stands for the error about a job's missing machines.
+
+    Its `started` is when that error last began or ended, and its `run` is that of the machine that stopped first.
+    """
+
     service: Name
     name: Name
     environment: Name
@@ -55,11 +72,12 @@ class ScheduledJob(msgspec.Struct, frozen=True):
     former: Plan = Plan()  # the schedule before `plan`
     alternated: Seconds = 0  # when the schedule last changed back to the former one
     failure: JobRun = JobRun()  # the latest run that failed
+    missing: MissingMachines | None = None
 
     @property
     def seen(self) -> int:
         """The next run is expected after this time."""
-        return max(self.run.ended, self.started)
+        return self.started if self.missing else max(self.run.ended, self.started)
 
     @property
     def last_failure(self) -> JobRun:
@@ -84,8 +102,15 @@ class ScheduledJob(msgspec.Struct, frozen=True):
         """Rises when a miss begins or ends. 0: it never missed a run."""
         return self.miss.after and 2 * self.miss.after + (not self.is_late)
 
+    @property
+    def edition(self) -> int:
+        """Rises when the text of its issue must change."""
+        return self.missing.changed if self.missing else self.turn
+
 
 def join_jobs(a: ScheduledJob, b: ScheduledJob) -> ScheduledJob:
+    if a.missing or b.missing:  # The judge derives such an entry as a whole.
+        return max(a, b, key=lambda each: (each.edition, msgspec.msgpack.encode(each)))
     planned, plan, former = max((a.planned, a.plan, a.former), (b.planned, b.plan, b.former))
     refused, bad_plan = max((a.refused, a.bad_plan), (b.refused, b.bad_plan))
     return ScheduledJob(

@@ -38,6 +38,7 @@ from aggregator.state.entries import Decision
 from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import Absence, AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
 from aggregator.state.invitations import InvitationUse
+from aggregator.state.job_machines import JobMachine
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.links import Beginning, Version
 from aggregator.state.news import Announcement
@@ -128,6 +129,11 @@ CI_ERROR = Declared("ci-error", OF_GROUP, CiError)  # whether it is broken, fixe
 # how often a CI failure has returned after a merged fix
 PULL_ROUND = Declared("pull-round", OF_ISSUE, PullRound)
 JOB = Declared("job", OF_GROUP, ScheduledJob)  # a scheduled job, under the group of its missed runs
+# the group of a job, a shard: the last runs of its machines
+JOB_MACHINES = Declared("job-machines", OF_TWO_NAMES, list[JobMachine])
+JOB_MISSING = Declared(
+    "job-missing", OF_GROUP, ScheduledJob
+)  # the machines that have stopped running a job
 RUNS = Declared("runs", OF_NAME, ServiceRuns)  # the recent releases of a service in one environment
 MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 # newer name, older name: the first occurrence under the newer name (see `links`)

@@ -1,12 +1,15 @@
 """Lists and removes scheduled jobs. Every full node knows all of them."""
 
+from msgspec.structs import replace
+
 from aggregator.base.steps import Slowly
 from aggregator.base.text import plural, rfc3339
 from aggregator.counts.tally import counted_name
 from aggregator.notify.misses import is_silenced
-from aggregator.schedules.misses import expect_next, find_problem
-from aggregator.schedules.plans import MOST_JOBS, describe_plan
+from aggregator.schedules.misses import expect_next, find_problem, group_of, list_missing
+from aggregator.schedules.plans import MOST_JOBS, Expected, describe_plan
 from aggregator.state import canonical
+from aggregator.state.job_machines import MachineState
 from aggregator.state.jobs import ScheduledJob
 from node.api.errors.index import UnknownNameError
 from node.api.reader import Reader
@@ -34,7 +37,7 @@ def list_jobs(services: Services) -> Slowly[JobList]:
         return JobList([])
     for group, job in list(schedules.jobs.items()):
         yield
-        if job.is_watched:
+        if job.is_late if job.missing else job.is_watched:
             rows.append((yield from _make_row(group, job, services)))
     rows.sort(key=lambda row: (row.state != "late", not row.problem, job_label(row)))
     return JobList(rows, "" if schedules.room else FULL)
@@ -65,13 +68,27 @@ async def remove_job(services: Services, asked: JobRemoval) -> JobRow:
         raise BadRequestError(
             f"{len(found):,} jobs have this name: add --service or --environment, or write {choices}"
         )
-    await services.schedules.remove(found[0].group)
-    return found[0]
+    row, schedules = found[0], services.schedules
+    if not row.missing and asked.machine is None:
+        await schedules.remove(row.group)
+        return row
+    group = group_of(ScheduledJob(row.service, row.name, row.environment))
+    machines = schedules.machines_of(group) if group in schedules.jobs else []
+    if asked.machine is None:
+        names = {each.name for each in machines if each.state is MachineState.MISSING}
+    elif any(each.name == asked.machine for each in machines):
+        names, row = {asked.machine}, replace(row, missing=asked.machine)
+    else:
+        raise UnknownNameError(
+            f"no machine named {asked.machine!r} has run {row.name}: `aggregator jobs` names the missing machines"
+        )
+    await schedules.drop_machines(group, names)
+    return row
 
 
 def _matches(row: JobRow, asked: JobRemoval) -> bool:
     names = (asked.name, counted_name(asked.name), counted_name(asked.name.removeprefix("./")))
-    is_named = row.name in names or job_label(row) == asked.name
+    is_named = (row.name in names and not row.missing) or job_label(row) == asked.name
     wanted = ((asked.service, row.service), (asked.environment, row.environment))
     return (is_named or (len(asked.name) >= SHORTEST and row.group.startswith(asked.name))) and all(
         given is None or counted_name(given) == own for given, own in wanted
@@ -85,6 +102,8 @@ def _name_jobs(rows: list[JobRow]) -> str:
 
 def _make_row(group: str, job: ScheduledJob, services: Services) -> Slowly[JobRow]:
     expected, now, known = expect_next(job), int(services.context.clock.now()), services.known
+    if job.missing:
+        expected = Expected(job.miss.expected, job.miss.deadline)
     if job.is_late or (expected and now > expected.deadline):
         state = "late"
     elif expected:
@@ -108,4 +127,5 @@ def _make_row(group: str, job: ScheduledJob, services: Services) -> Slowly[JobRo
         deadline=rfc3339(expected.deadline) if expected else None,
         counted=job.is_late and group in known.ledger.summaries,
         muted=bool(job.turn) and (yield from is_silenced(canonical(known.shared, group), known, policy)),
+        missing=list_missing(job.missing) if job.missing else "",
     )

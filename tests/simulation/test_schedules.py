@@ -7,7 +7,8 @@ import pytest
 
 from aggregator.issues.creating.election import ranked
 from aggregator.schedules.entries import read_job
-from aggregator.schedules.misses import group_of
+from aggregator.schedules.misses import group_of, group_of_missing
+from aggregator.state import kinds
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.jobs import ScheduledJob
 from node.ingest.service import IngestService
@@ -21,19 +22,21 @@ from tests.simulation.replaced import replaced
 from tests.simulation.world import World
 
 GROUP = group_of(ScheduledJob("db", "backup", ""))
+MISSING = group_of_missing(ScheduledJob("db", "backup", ""))
 
 
 class WatchingNode(SimNode):
     async def _start_services(self, nursery):
         await super()._start_services(nursery)
         context, cluster = self.issues._context, self.cluster if self.wires else None
+        await self.state.publish_machine_name(self.name)
         self.schedules = schedules.ScheduleService(context, self.state)
         outlets = Outlets(partial(IngestService.report_once, self), self.issues, self.notify)
         nursery.start_soon(MissService(context, self.known, self.schedules, cluster, outlets).run)
 
-    def run_job(self, every="5m", name="backup"):
+    def run_job(self, every="5m", name="backup", machine=""):
         check_in = CheckIn(
-            "db", name, "", "ok", int(self.now()), every=every, grace="10s", machine=self.name
+            "db", name, "", "ok", int(self.now()), every=every, grace="10s", machine=machine or self.name
         )
         self.process.call(self.schedules.record, [check_in])
 
@@ -66,9 +69,9 @@ class Fleet:
         with replaced(self.world):
             self.world.play(main)
 
-    def seen(self):
+    def seen(self, group=GROUP):
         """The count on which the running nodes agree, whether each issue is open, and the kinds of events."""
-        (count,) = {node.known.ledger.count(GROUP) for node in self.nodes if node.process.ready}
+        (count,) = {node.known.ledger.count(group) for node in self.nodes if node.process.ready}
         return (
             count,
             [each.issue.open for each in self.github.issues.values()],
@@ -174,6 +177,60 @@ def test_muted_job_closes_its_issue_and_stays_quiet_until_the_mute_ends():
         assert fleet.seen()[:2] == (2, [True])
 
     (fleet := Fleet(1)).play(story)
+
+
+def run_on(*nodes, times=1):
+    for _ in range(times):
+        for node in nodes:
+            node.run_job("30s")
+        yield 30
+
+
+@pytest.mark.long
+def test_one_error_names_the_machines_that_stop_and_uses_no_quota():
+    def story(filer, second, third):
+        yield from run_on(filer, second, third, times=3)
+        yield from run_on(filer, second, times=2)
+        assert fleet.seen(MISSING) == (1, [True], ["first"])
+        assert f"did not run on {third.name}:" in fleet.events[0].text
+        assert (fleet.events[0].machines, filer.schedules.room) == (
+            [third.name],
+            schedules.MOST_JOBS - 1,
+        )
+        yield from run_on(filer, times=2)
+        assert fleet.seen(MISSING) == (1, [True], ["first"])
+        both = " and ".join(sorted([second.name, third.name]))
+        assert f"did not run on {both}:" in fleet.github.issues[1].issue.title
+        assert f"did not run on `{both}`" in fleet.github.issues[1].issue.body
+        third.process.call(third.schedules.drop_machines, GROUP, [third.name])
+        yield from run_on(filer, second, times=2)
+        assert fleet.seen(MISSING) == (1, [False], ["first"])
+        yield from run_on(filer, times=2)
+        assert fleet.seen(MISSING) == (2, [True], ["first", "regression"])
+        assert f"did not run on {second.name}:" in fleet.github.issues[1].issue.title
+        second.stop()
+        yield from run_on(filer, times=4)
+        assert fleet.seen(MISSING)[:2] == (2, [False])
+        assert fleet.seen()[0] == 0
+
+    fleet = Fleet(3)
+    for node in fleet.nodes:
+        node.may_leave = True
+    fleet.play(story)
+
+
+@pytest.mark.long
+def test_nodes_that_record_hundreds_of_machines_at_once_lose_no_run():
+    def story(*nodes):
+        for _ in range(3):
+            for number in range(200):
+                nodes[number % 2].run_job("30s", machine=f"worker-{number}")
+            yield 30
+        for node in nodes:
+            assert sum(each.is_regular for each in node.schedules.machines_of(GROUP)) == 200
+            assert sum(len(each[2]) for each in node.known.shared.items(kinds.JOB_MACHINES)) == 200
+
+    Fleet(2).play(story)
 
 
 def test_job_beyond_the_limit_is_ignored_until_one_is_removed(monkeypatch):

@@ -67,7 +67,7 @@ class JobIssue(PhasedIssue):
         return Reason.JOB_ENDED if self.is_over else Reason.CLOSED_QUIET
 
     def is_current(self, issue: Issue) -> bool:
-        return job_text.read_turn(issue.body) == self.job.turn
+        return job_text.read_turn(issue.body) == self.job.edition
 
     def plan_turn(self, work: WorkView, issue: Issue) -> Steps[IssuePlan]:
         del work
@@ -75,5 +75,6 @@ class JobIssue(PhasedIssue):
         if self.is_current(issue):
             return self.leave(issue)
         job = self.job
-        remark = Remark(f"job-{issue.number}-{job.turn}", job_text.describe_state(job))
-        return self._move(issue, job.is_late, job_text.with_status(issue.body, job), remark)
+        remark = Remark(f"job-{issue.number}-{job.edition}", job_text.describe_state(job))
+        plan = self._move(issue, job.is_late, job_text.with_status(issue.body, job), remark)
+        return plan._replace(title=job_text.rename(issue.title, job))

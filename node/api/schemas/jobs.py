@@ -21,6 +21,9 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     deadline: str | None
     counted: bool  # whether it is late, and that is an error already
     muted: bool
+    missing: str = (
+        ""  # If the row is only about machines that have stopped, it names them, as in `web2 and web3`.
+    )
 
 
 class JobList(msgspec.Struct, frozen=True):
@@ -28,7 +31,8 @@ class JobList(msgspec.Struct, frozen=True):
     warning: str = ""
 
 
-class JobRemoval(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class JobRemoval(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     name: str  # of the job, or the start of its error's name
     service: str | None = None
     environment: str | None = None
+    machine: str | None = None  # Only this machine is no longer expected to run the job.

@@ -141,9 +141,10 @@ def workflow_state(red_since: str | None) -> str:
 
 
 def job_label(row: JobRow) -> str:
-    """`backup.sh (db, production)`."""
+    """`backup.sh (db, production)`, or `backup.sh on web2 (db, production)`."""
+    name = f"{row.name} on {row.missing}" if row.missing else row.name
     details = ", ".join(each for each in (row.service, row.environment) if each not in ("", row.name))
-    return f"{row.name} ({details})" if details else row.name
+    return f"{name} ({details})" if details else name
 
 
 def job_problem(row: JobRow) -> str:

@@ -13,11 +13,15 @@ def jobs(cli: Cli) -> Answer:
     return Answer(cli.node.jobs(), jobs_text)
 
 
-def remove(cli: Cli, name: str, service: str | None, environment: str | None) -> Answer:
-    return Answer(cli.node.remove_job(JobRemoval(name, service, environment)), removed_text)
+def remove(
+    cli: Cli, name: str, service: str | None, environment: str | None, machine: str | None
+) -> Answer:
+    return Answer(cli.node.remove_job(JobRemoval(name, service, environment, machine)), removed_text)
 
 
 def removed_text(row: JobRow) -> str:
+    if row.missing:
+        return f"Removed {safe(job_label(row))}. If it runs there three times in a row, it is expected again."
     return f"Removed {safe(job_label(row))}. If it runs again, it is watched again."
 
 
@@ -32,6 +36,12 @@ def jobs_text(found: JobList) -> str:
 
 
 def _late_text(row: JobRow) -> str:
+    if row.missing:
+        group = row.group[:NAME]
+        return (
+            f"{job_label(row)} is late: aggregator show {group}. "
+            f"If it should no longer run there: aggregator jobs remove {group}"
+        )
     where = f"last ran on {row.machine}" if row.machine else "is late"
     return f"{job_label(row)} {where}: aggregator show {row.group[:NAME]}"
 

@@ -1,10 +1,13 @@
 """A real node watches jobs, from `exec` to issue and notification."""
 
 import json
+import socket
 import sys
+import time
 
 import pytest
 
+from aggregator.base.times import DAY
 from tests import forked
 from tests.fleet.filing_node import BY_HAND, FilingNode
 from tests.fleet.harness import ROOT
@@ -33,6 +36,39 @@ def test_jobs_are_listed_with_their_problems_and_can_be_removed(start):
     node.cli("jobs", "remove", "backup", "--service", "mail")
     (row,) = node.cli("jobs")["jobs"]
     assert (row["service"], row["state"], row["result"]) == ("db", "on time", "ok")
+
+
+@pytest.mark.long
+def test_machines_that_stop_are_listed_and_can_be_removed(shop, tmp_path):
+    def check_in(machine, days_ago):
+        sent = {"name": "backup", "every": "1d", "machine": machine, "time": now - days_ago * DAY}
+        with socket.socket(socket.AF_UNIX) as link:
+            link.connect(node.environment["AGGREGATOR_SOCKET"])
+            link.sendall(json.dumps({"check_in": sent}).encode() + b"\n")
+            assert b"checked_in" in link.recv(4096)
+
+    def wait(missing):
+        eventually(
+            lambda: [row["missing"] for row in node.cli("jobs")["jobs"]] == missing,
+            str(missing),
+            shown=node.story,
+        )
+
+    node, now = FilingNode(tmp_path, shop, BY_HAND), time.time()
+    node.program = ("-c", IMPATIENT)
+    with node:
+        for days_ago in range(10, -1, -1):
+            for machine in ("web1", "web2", "web3") if days_ago > 1 else ("web1",):
+                check_in(machine, days_ago)
+        wait(["web2 and web3", ""])
+        eventually(node.errors, "the error is counted")
+        group = node.error("backup did not run on web2 and web3")["group"]
+        assert "backup on web2 and web3" in str(node.status()["warnings"])
+        assert "no machine named" in node.run_cli("jobs", "remove", "backup", "--machine", "web4").stderr
+        node.cli("jobs", "remove", "backup", "--machine", "web2")
+        wait(["web3", ""])
+        node.cli("jobs", "remove", group)
+        wait([""])
 
 
 @pytest.mark.long

@@ -16,7 +16,6 @@ from aggregator.counts.tally import ServiceFilter, Total, combine
 from aggregator.knowledge.first_seen import find_first_seen
 from aggregator.knowledge.periods import total_after, total_during
 from aggregator.records.record import BadRecord, ErrorRecord, decode
-from aggregator.schedules.misses import with_machine_names
 from aggregator.signature.cause import is_extension_cause
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.closing import Closing
@@ -123,14 +122,13 @@ def _with_newest_code(total: Total, newest: Total | None) -> Total:
 
 
 def _with_title(total: Total | None, group: str, shared: SharedState) -> Total | None:
-    """The title of a pattern replaces those of its members, and a job's title names its missing machines."""
-    if total is None:
-        return None
+    """The title of a pattern replaces those of its members."""
     pattern = pattern_of(shared, group)
-    title = (
-        pattern.title if pattern and pattern.title else with_machine_names(total.title, group, shared)
+    return (
+        msgspec.structs.replace(total, title=pattern.title)
+        if total and pattern and pattern.title
+        else total
     )
-    return msgspec.structs.replace(total, title=title)
 
 
 def known_brief(

@@ -10,6 +10,7 @@ from aggregator.base.text import clock_time
 from aggregator.issues.due.verdict import judge
 from aggregator.knowledge.totals import Knowledge, Policy
 from aggregator.notify.events import FILED, FIRST, REGRESSION, Event, describe, harmless
+from aggregator.schedules.misses import list_missing
 from aggregator.state.jobs import ScheduledJob
 
 SILENCED = (Reason.MUTED, Reason.NOT_PLANNED)
@@ -28,16 +29,14 @@ def choose_kind(is_repeat: bool, has_issue: bool, wanted: Container[str]) -> str
 
 def describe_miss(event: Event, job: ScheduledJob, known: Knowledge) -> Slowly[Event]:
     """The event names the job's machine, not the one that counted the miss."""
-    machines = [harmless(job.run.machine)] if job.run.machine else []
-    if job.missing:
-        machines = [harmless(each) for each in job.missing.names]
+    missing = job.missing
+    names = missing.names if missing else [job.run.machine]
+    machines = [harmless(name) for name in names if name]
+    where = [harmless(list_missing(missing))] if missing else machines
     expected = f"missed run of {clock_time(job.miss.expected, job.miss.noticed)} UTC"
-    text = (
-        expected if job.missing else " on ".join([expected, *machines])
-    )  # The title names missing ones.
-    event = replace(event, text=text, reason=Reason.JOB_LATE.name)
+    event = replace(event, text=" on ".join([expected, *where]), reason=Reason.JOB_LATE.name)
     return replace(
         (yield from describe(event, known, since=job.miss.expected)),
         machines=machines,
-        machine_count=job.missing.total if job.missing else len(machines),
+        machine_count=missing.total if missing else len(machines),
     )

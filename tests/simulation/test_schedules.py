@@ -192,7 +192,7 @@ def test_one_error_names_the_machines_that_stop_and_uses_no_quota():
         yield from run_on(filer, second, third, times=3)
         yield from run_on(filer, second, times=2)
         assert fleet.seen(MISSING) == (1, [True], ["first"])
-        assert f"did not run on {third.name}:" in fleet.events[0].text
+        assert f"UTC on {third.name}" in fleet.events[0].text
         assert (fleet.events[0].machines, filer.schedules.room) == (
             [third.name],
             schedules.MOST_JOBS - 1,
@@ -200,14 +200,14 @@ def test_one_error_names_the_machines_that_stop_and_uses_no_quota():
         yield from run_on(filer, times=2)
         assert fleet.seen(MISSING) == (1, [True], ["first"])
         both = " and ".join(sorted([second.name, third.name]))
-        assert f"did not run on {both}:" in fleet.github.issues[1].issue.title
+        assert "did not run on some machines" in fleet.github.issues[1].issue.title
         assert f"did not run on `{both}`" in fleet.github.issues[1].issue.body
         third.process.call(third.schedules.drop_machines, GROUP, [third.name])
         yield from run_on(filer, second, times=2)
         assert fleet.seen(MISSING) == (1, [False], ["first"])
         yield from run_on(filer, times=2)
         assert fleet.seen(MISSING) == (2, [True], ["first", "regression"])
-        assert f"did not run on {second.name}:" in fleet.github.issues[1].issue.title
+        assert f"did not run on `{second.name}`" in fleet.github.issues[1].issue.body
         second.stop()
         yield from run_on(filer, times=4)
         assert fleet.seen(MISSING)[:2] == (2, [False])

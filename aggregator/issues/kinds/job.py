@@ -76,5 +76,4 @@ class JobIssue(PhasedIssue):
             return self.leave(issue)
         job = self.job
         remark = Remark(f"job-{issue.number}-{job.edition}", job_text.describe_state(job))
-        plan = self._move(issue, job.is_late, job_text.with_status(issue.body, job), remark)
-        return plan._replace(title=job_text.rename(issue.title, job))
+        return self._move(issue, job.is_late, job_text.with_status(issue.body, job), remark)

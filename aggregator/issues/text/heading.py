@@ -1,8 +1,7 @@
 """The title, the labels and the assignees of an issue.
 
 The title is the one that `aggregator errors` shows, without its values. It is written once, when the issue is created,
-and belongs to its readers from then on. Only a pattern changes it and adds a line (see `pattern_issue`),
-and the missing machines of a job are kept up to date (see `job_text`).
+and belongs to its readers from then on. Only a pattern changes it and adds a line (see `pattern_issue`).
 
 | variable in the template of a title | value |
 |---|---|
@@ -61,10 +60,9 @@ def format_title(
     """The error's title `known` in the form of the setting `filing.title`."""
     kind, message, function = _words(known, record)
     services = bundle.total.services
-    names_machine = is_about_fault(bundle) or (bundle.job and bundle.job.missing)
     values = {
         # Strict redaction would take the generated name of a cloud machine for a secret.
-        "type": kind if names_machine else redact_strictly(kind),
+        "type": kind if is_about_fault(bundle) else redact_strictly(kind),
         "message": short(redact_strictly(message), TITLE_CHARS if bundle.members else MESSAGE_CHARS),
         "function": function,
         "service": max(services, key=lambda name: (services[name], name), default=""),

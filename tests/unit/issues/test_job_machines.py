@@ -9,14 +9,13 @@ import pytest
 from aggregator.base.steps import finish
 from aggregator.base.times import DAY
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.issues.text import job_text
 from aggregator.schedules.entries import with_check_in, without_watch
 from aggregator.schedules.machines import add_run, follow_missing, judge_machines
 from aggregator.schedules.misses import find_miss, group_of, group_of_missing
 from aggregator.state import Decision, kinds
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.job_machines import SHARD_MACHINES, JobMachine, MachineState, join_machines
-from aggregator.state.jobs import JobRun, MissingMachines, ScheduledJob
+from aggregator.state.jobs import JobRun, ScheduledJob
 
 HOUR = 3600
 START = 1_799_625_600 + 3 * HOUR  # a Monday, at 03:00 UTC
@@ -249,20 +248,3 @@ def test_shards_join_in_any_order_and_fit_into_a_decision():
 def test_machines_of_single_runs_do_not_fill_a_shard():
     pods = [entry(f"pod-{each}", START + 60 * each, score=1) for each in range(100)]
     assert len(join_machines([entry("web1", START), *pods])) == 5
-
-
-@pytest.mark.parametrize(
-    ("title", "renamed"),
-    [
-        ("backup did not run on a: scheduled job", "backup did not run on web2 and web3: scheduled job"),
-        (
-            "[db] x did not run on a, b, c and 12 more (high)",
-            "[db] x did not run on web2 and web3 (high)",
-        ),
-        ("backup did not run on web2 and web3: scheduled job", None),
-        ("A person's own title", None),
-    ],
-)
-def test_title_of_the_issue_follows_the_machines(title, renamed):
-    job = ScheduledJob("db", "backup", "", missing=MissingMachines(1, ("web2", "web3"), 2))
-    assert job_text.rename(title, job) == renamed

@@ -22,7 +22,7 @@ SEVERITY = "high"
 # seconds in which check-ins and counts from spools, light nodes and neighbours reach a node
 PATIENCE = 120
 ALTERNATING = 2 * 86_400  # seconds for which a job with two schedules shows a warning
-IN_TITLE = 3  # machines
+MACHINES_IN_TITLE = 3
 
 
 def expect_next(job: ScheduledJob) -> Expected | None:
@@ -73,12 +73,14 @@ def group_of_missing(job: ScheduledJob) -> str:
     return group_of(replace(job, missing=MissingMachines()))
 
 
-def list_missing(missing: MissingMachines, most: int = IN_TITLE) -> str:
-    """`web2 and web3`, or `web2, web3, web4 and 5 more`."""
-    names = list(missing.names[:most])
-    if missing.total > len(names):
-        names.append(f"{missing.total - len(names)} more")
-    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
+def list_missing(missing: MissingMachines, most: int = MACHINES_IN_TITLE) -> str:
+    """Return a text such as `web2 and web3`, or `web2, web3, web4 and 5 more`."""
+    words = list(missing.names[:most])
+    if missing.total > len(words):
+        words.append(f"{missing.total - len(words)} more")
+    if len(words) < 2:
+        return "".join(words)
+    return f"{', '.join(words[:-1])} and {words[-1]}"
 
 
 def with_machine_names(title: str, group: str, shared: SharedState) -> str:
@@ -98,7 +100,7 @@ def record_of(job: ScheduledJob) -> ErrorRecord:
     if job.run.ended:
         facts |= {"last_run": rfc3339(job.run.ended), "last_machine": job.run.machine}
     if job.missing:
-        facts["missing"] = list_missing(job.missing, len(job.missing.names))
+        facts["missing"] = list_missing(job.missing, most=len(job.missing.names))
     of = f" of {job.service}" if job.service not in ("", job.name) else ""
     within = f" ({job.environment})" if job.environment else ""
     return ErrorRecord(
@@ -122,7 +124,8 @@ def total_of_miss(job: ScheduledJob) -> Total:
 
 def _fingerprint(job: ScheduledJob) -> tuple[str, ...]:
     digest = blake2b(msgspec.json.encode([job.service, job.name, job.environment]), digest_size=8)
-    return JOB_FINGERPRINT, digest.hexdigest(), *(["machines"] if job.missing else [])
+    fingerprint = JOB_FINGERPRINT, digest.hexdigest()
+    return (*fingerprint, "machines") if job.missing else fingerprint
 
 
 @lru_cache(maxsize=2 * MOST_JOBS)

@@ -1,7 +1,7 @@
 """What the fleet shares about the machines that run a scheduled job. Any full node writes it. Times are Unix seconds.
 
-Decisions are small and never deleted, so neither one for each job nor one for each machine would suit a large fleet.
-The machines of a job are therefore spread over `SHARDS` decisions, and a run rewrites only one of them.
+One decision cannot hold hundreds of machines. One decision for each machine would pile up, because decisions are
+never deleted. So the machines of a job are spread over `SHARDS` decisions, and a run rewrites only one of them.
 """
 
 from collections.abc import Iterable
@@ -13,9 +13,10 @@ from aggregator.state.check_ins import Seconds
 from aggregator.state.jobs import JobRun
 
 SHARDS = 32
-SHARD_MACHINES = 32  # With names of 64 bytes, they fill a decision.
-REGULAR = 3  # A machine with this score is expected to run the job in every period.
-STEADY = 4  # A regular machine has this score, except for its first run after a gap.
+# This many machines fit into one decision, even if their names have 64 bytes.
+SHARD_MACHINES = 32
+# After a streak of this many periods, a machine is expected to run the job in every period.
+REGULAR_STREAK = 3
 
 
 class MachineState(IntEnum):
@@ -28,15 +29,18 @@ class MachineState(IntEnum):
 
 
 class JobMachine(NamedTuple):
-    """Of two versions, the greater one wins."""
+    """Of two versions, the greater one wins. So a later run outranks every verdict about an earlier run."""
 
-    run: JobRun  # the latest that ended
+    run: JobRun
     state: MachineState
-    due: Seconds  # when its next run should start
-    deadline: Seconds  # when that run must have ended
-    score: int  # It rises with each period in which other machines ran the job, too.
-    first: Seconds  # the end of the run with which its score began
-    unbroken_since: Seconds  # the end of its first run after its last gap
+    # The next run should start at `due`, and must have ended at `deadline`.
+    due: Seconds
+    deadline: Seconds
+    # The streak counts the successive periods in which both this machine and another one ran the job.
+    streak: int
+    streak_began: Seconds
+    # The machine has missed no run since this time.
+    unbroken_since: Seconds
 
     @property
     def name(self) -> str:
@@ -44,7 +48,7 @@ class JobMachine(NamedTuple):
 
     @property
     def is_regular(self) -> bool:
-        return self.score >= REGULAR and self.state is not MachineState.DROPPED
+        return self.streak >= REGULAR_STREAK and self.state is not MachineState.DROPPED
 
 
 def find_shard(machine: str) -> str:
@@ -53,10 +57,13 @@ def find_shard(machine: str) -> str:
 
 def join_machines(machines: Iterable[JobMachine]) -> list[JobMachine]:
     """The latest version of each machine of a shard. If the shard is full, the oldest runs are evicted."""
-    latest = sorted({each.name: each for each in sorted(machines)}.values(), reverse=True)
-    return [each for each in latest if not _was_visitor(each, latest[0].run.ended)][:SHARD_MACHINES]
+    by_name = {each.name: each for each in sorted(machines)}
+    newest_first = sorted(by_name.values(), reverse=True)
+    kept = [each for each in newest_first if not _was_visitor(each, newest_first[0].run.ended)]
+    return kept[:SHARD_MACHINES]
 
 
 def _was_visitor(machine: JobMachine, now: int) -> bool:
     """Whether a machine never ran the job regularly and is long overdue, such as the pod of a single run."""
-    return machine.score < REGULAR and now - machine.deadline > machine.deadline - machine.run.ended
+    period_with_grace = machine.deadline - machine.run.ended
+    return machine.streak < REGULAR_STREAK and now > machine.deadline + period_with_grace

@@ -45,10 +45,13 @@ class Miss(NamedTuple):
 
 
 class MissingMachines(NamedTuple):
-    """The machines that have stopped running a job. When all are back, it keeps the names of the last ones."""
+    """The machines that have stopped running a job. When all are back, it keeps the names of the last ones.
 
-    changed: Seconds = 0  # rises with each version
-    names: tuple[Name, ...] = ()  # only the first ones
+    `names` has only the first 20 of the `total` machines.
+    """
+
+    changed: Seconds = 0
+    names: tuple[Name, ...] = ()
     total: int = 0
 
 
@@ -104,12 +107,12 @@ class ScheduledJob(msgspec.Struct, frozen=True):
 
     @property
     def edition(self) -> int:
-        """Rises when the text of its issue must change."""
+        """This number rises whenever the text of the issue must change."""
         return self.missing.changed if self.missing else self.turn
 
 
 def join_jobs(a: ScheduledJob, b: ScheduledJob) -> ScheduledJob:
-    if a.missing or b.missing:  # The judge derives such an entry as a whole.
+    if a.missing or b.missing:  # The judge writes such an entry as a whole, so the latest wins.
         return max(a, b, key=lambda each: (each.edition, msgspec.msgpack.encode(each)))
     planned, plan, former = max((a.planned, a.plan, a.former), (b.planned, b.plan, b.former))
     refused, bad_plan = max((a.refused, a.bad_plan), (b.refused, b.bad_plan))

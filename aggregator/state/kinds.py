@@ -129,11 +129,10 @@ CI_ERROR = Declared("ci-error", OF_GROUP, CiError)  # whether it is broken, fixe
 # how often a CI failure has returned after a merged fix
 PULL_ROUND = Declared("pull-round", OF_ISSUE, PullRound)
 JOB = Declared("job", OF_GROUP, ScheduledJob)  # a scheduled job, under the group of its missed runs
-# the group of a job, a shard: the last runs of its machines
+# The names are a job's group and a shard. The value has the last run of each machine in that shard.
 JOB_MACHINES = Declared("job-machines", OF_TWO_NAMES, list[JobMachine])
-JOB_MISSING = Declared(
-    "job-missing", OF_GROUP, ScheduledJob
-)  # the machines that have stopped running a job
+# The subject is the group of the error that names the machines that have stopped running a job.
+JOB_MISSING = Declared("job-missing", OF_GROUP, ScheduledJob)
 RUNS = Declared("runs", OF_NAME, ServiceRuns)  # the recent releases of a service in one environment
 MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 # newer name, older name: the first occurrence under the newer name (see `links`)

@@ -1,5 +1,7 @@
 """Lists and removes scheduled jobs. Every full node knows all of them."""
 
+from typing import TYPE_CHECKING
+
 from msgspec.structs import replace
 
 from aggregator.base.steps import Slowly
@@ -19,6 +21,9 @@ from node.api.services import Services
 from node.api.words.answers import NAME, job_label
 from node.clock import run_in_slices
 
+if TYPE_CHECKING:
+    from node.tasks.schedules import ScheduleService
+
 FULL = (
     f"the fleet watches {MOST_JOBS:,} jobs, and ignores further ones. "
     "To fix it: run `aggregator jobs remove NAME`, and keep dates and ids out of --name"
@@ -37,7 +42,8 @@ def list_jobs(services: Services) -> Slowly[JobList]:
         return JobList([])
     for group, job in list(schedules.jobs.items()):
         yield
-        if job.is_late if job.missing else job.is_watched:
+        is_listed = job.is_late if job.missing else job.is_watched
+        if is_listed:
             rows.append((yield from _make_row(group, job, services)))
     rows.sort(key=lambda row: (row.state != "late", not row.problem, job_label(row)))
     return JobList(rows, "" if schedules.room else FULL)
@@ -68,22 +74,27 @@ async def remove_job(services: Services, asked: JobRemoval) -> JobRow:
         raise BadRequestError(
             f"{len(found):,} jobs have this name: add --service or --environment, or write {choices}"
         )
-    row, schedules = found[0], services.schedules
-    if not row.missing and asked.machine is None:
-        await schedules.remove(row.group)
-        return row
+    row = found[0]
+    if row.missing or asked.machine is not None:
+        return await _remove_machines(services.schedules, row, asked.machine)
+    await services.schedules.remove(row.group)
+    return row
+
+
+async def _remove_machines(schedules: ScheduleService, row: JobRow, name: str | None) -> JobRow:
+    """Remove the machine with this name from the row's job. Without a name, remove all missing machines."""
     group = group_of(ScheduledJob(row.service, row.name, row.environment))
     machines = schedules.machines_of(group) if group in schedules.jobs else []
-    if asked.machine is None:
-        names = {each.name for each in machines if each.state is MachineState.MISSING}
-    elif any(each.name == asked.machine for each in machines):
-        names, row = {asked.machine}, replace(row, missing=asked.machine)
-    else:
+    if name is None:
+        missing = {each.name for each in machines if each.state is MachineState.MISSING}
+        await schedules.drop_machines(group, missing)
+        return row
+    if not any(each.name == name for each in machines):
         raise UnknownNameError(
-            f"no machine named {asked.machine!r} has run {row.name}: `aggregator jobs` names the missing machines"
+            f"no machine named {name!r} has run {row.name}: `aggregator jobs` names the missing machines"
         )
-    await schedules.drop_machines(group, names)
-    return row
+    await schedules.drop_machines(group, {name})
+    return replace(row, missing=name)
 
 
 def _matches(row: JobRow, asked: JobRemoval) -> bool:

@@ -63,9 +63,9 @@ def accept_check_in(sent: SentCheckIn, service: str, machine: str, oldest: float
 
     `service` is the default. `machine` is this node's name, which stands for its host and that host's containers.
     """
-    is_local = sent.machine in ("", os.uname().nodename) or _CONTAINER_ID.fullmatch(sent.machine)
     if not sent.name.strip():
         raise BadRecord("check-in has an empty name: give the job a name")
+    is_local = sent.machine in ("", os.uname().nodename) or _CONTAINER_ID.fullmatch(sent.machine)
     schedule, zone = translate_timer(sent.schedule, sent.zone)
     return CheckIn(
         service=_clean(sent.service or service),

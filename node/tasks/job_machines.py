@@ -3,16 +3,18 @@
 from collections.abc import Iterable
 
 from aggregator.state import Decision, kinds
-from aggregator.state.job_machines import JobMachine, find_shard, join_machines
+from aggregator.state.job_machines import JobMachine, MachineState, find_shard, join_machines
+from node.context import Context
 from node.store.state import StateStore
 
 
 class JobMachines:
     """Memory has the join of all versions that this node saw. `write` stores what the shared state lacks."""
 
-    def __init__(self, state: StateStore, peer: str) -> None:
-        self._state, self._peer = state, peer
-        self._shards: dict[str, dict[str, list[JobMachine]]] = {}  # by the job's group, by shard
+    def __init__(self, context: Context, state: StateStore) -> None:
+        self._clock, self._peer, self._state = context.clock, context.peer, state
+        # The keys are the job's group, and then the shard.
+        self._shards: dict[str, dict[str, list[JobMachine]]] = {}
         self._outdated: set[tuple[str, str]] = set()
         self._learn(state.shared.decisions(kinds.JOB_MACHINES.name))
         state.on_commit(lambda _facts, decisions: self._learn(decisions))
@@ -22,15 +24,18 @@ class JobMachines:
         shards = self._shards.get(group, {}).values()
         return [each for shard in shards for each in shard if each.run.ended > after]
 
-    def named(self, name: str) -> list[tuple[str, JobMachine]]:
-        """The entries of one machine, each with the group of its job."""
-        shard = find_shard(name)
-        return [
-            (group, each)
-            for group, shards in self._shards.items()
-            for each in shards.get(shard, ())
-            if each.name == name
-        ]
+    def note_alive(self, name: str) -> None:
+        """Note that this machine's node is running. That is stored only for the jobs whose run it has missed."""
+        now, shard = self._clock.now(), find_shard(name)
+        for group, shards in self._shards.items():
+            machine = next((each for each in shards.get(shard, ()) if each.name == name), None)
+            if (
+                machine
+                and machine.is_regular
+                and machine.state is MachineState.RAN
+                and now > machine.deadline
+            ):
+                self.put(group, machine._replace(state=MachineState.ALIVE))
 
     def put(self, group: str, machine: JobMachine) -> None:
         self._join(group, find_shard(machine.name), [machine])

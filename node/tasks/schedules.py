@@ -1,20 +1,20 @@
 """Keeps the entries of scheduled jobs: stores check-ins, and restores what a concurrent writer did not know."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import structlog
 import trio
 from msgspec.structs import replace
 
 from aggregator.schedules.entries import decide_job, new_job, read_job, with_check_in, without_watch
-from aggregator.schedules.machines import add_run, follow_missing, judge_machines
 from aggregator.schedules.misses import group_of, group_of_missing
+from aggregator.schedules.missing import update_error
 from aggregator.schedules.plans import MOST_JOBS
+from aggregator.schedules.streaks import add_run
 from aggregator.state import Decision, kinds
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.job_machines import JobMachine, MachineState
 from aggregator.state.jobs import Miss, ScheduledJob, join_jobs
-from node.clock import run_in_slices
 from node.context import Context
 from node.store.state import StateStore
 from node.tasks.job_machines import JobMachines
@@ -29,11 +29,11 @@ class ScheduleService:
 
     def __init__(self, context: Context, state: StateStore) -> None:
         self.jobs: dict[str, ScheduledJob] = {}  # by group: the join of all versions that this node saw
+        self.machines = JobMachines(context, state)
         self._context, self._state = context, state
         self._outdated: set[str] = set()  # groups whose entry lacks something of `jobs`
         self._has_warned = False
         self._lock = trio.Lock()
-        self._machines = JobMachines(state, context.peer)
         for kind in KINDS:
             self._learn(state.shared.decisions(kind))
         state.on_commit(lambda _facts, decisions: self._learn(decisions))
@@ -41,7 +41,8 @@ class ScheduleService:
     @property
     def room(self) -> int:
         """For further jobs."""
-        return max(0, MOST_JOBS - sum(job.is_watched and not job.missing for job in self.jobs.values()))
+        watched = sum(job.is_watched for job in self.jobs.values() if not job.missing)
+        return max(0, MOST_JOBS - watched)
 
     def has_schedule(self, check_in: CheckIn) -> bool:
         job = self.jobs.get(group_of(new_job(check_in)))
@@ -64,57 +65,35 @@ class ScheduleService:
                     room, self._has_warned = room - 1, False
                 if new != old:
                     changed[group] = new
-                if machine := add_run(check_in, new, self._machines.of_job(group, new.removed)):
-                    self._machines.put(group, machine)
+                if machine := add_run(check_in, new, self.machines.of_job(group, new.removed)):
+                    self.machines.put(group, machine)
             await self._write(changed)
-            await self._machines.write()
+            await self.machines.write()
 
     def machines_of(self, group: str) -> list[JobMachine]:
         """The machines that have run a job since it was last removed."""
-        return self._machines.of_job(group, self.jobs[group].removed)
-
-    async def note_alive(self, name: str) -> None:
-        """The node of this machine is running. The fleet learns that only if the machine has missed a run."""
-        now = self._context.clock.now()
-        for group, each in self._machines.named(name):
-            if each.is_regular and each.state is MachineState.RAN and now > each.deadline:
-                async with self._lock:
-                    self._machines.put(group, each._replace(state=MachineState.ALIVE))
-                    await self._machines.write()
-
-    async def judge_machines(
-        self, group: str, complete_since: int, find_departure: Callable[[str], int]
-    ) -> set[str]:
-        """Returns the group of the error about its missing machines, if that error has just begun."""
-        job, machines, now = self.jobs[group], self.machines_of(group), int(self._context.clock.now())
-        error = self.jobs.get(group_of_missing(job))
-        if not (error and error.is_late) and not any(
-            each.is_regular and now > each.deadline for each in machines
-        ):
-            await trio.lowlevel.checkpoint()
-            return set()
-        changed = await run_in_slices(judge_machines(job, machines, now, complete_since, find_departure))
-        async with self._lock:  # A run that has ended meanwhile outranks the verdict about its machine.
-            return await self._change_machines(group, changed)
+        return self.machines.of_job(group, self.jobs[group].removed)
 
     async def drop_machines(self, group: str, names: Collection[str]) -> None:
-        async with self._lock:
-            chosen = (each for each in self.machines_of(group) if each.name in names)
-            await self._change_machines(
-                group, (each._replace(state=MachineState.DROPPED) for each in chosen)
-            )
+        """The judge takes them out of the job's error at its next look."""
+        for machine in self.machines_of(group):
+            if machine.name in names:
+                self.machines.put(group, machine._replace(state=MachineState.DROPPED))
+        await self.repair()
 
-    async def _change_machines(self, group: str, changed: Iterable[JobMachine]) -> set[str]:
-        """Store these entries, and let the error about the job's missing machines follow them."""
-        for machine in changed:
-            self._machines.put(group, machine)
-        await self._machines.write()
-        job, now = self.jobs[group], int(self._context.clock.now())
-        error = group_of_missing(job)
-        old = self.jobs.get(error)
-        if entry := follow_missing(job, self.machines_of(group), old, now):
-            await self._write({error: entry})
-        return {error} if entry and not (old and old.is_late) else set()
+    async def add_verdicts(self, group: str, verdicts: Iterable[JobMachine]) -> bool:
+        """Store the new states of a job's machines. Returns whether the error about them has just begun."""
+        async with self._lock:
+            for machine in verdicts:
+                self.machines.put(group, machine)
+            await self.machines.write()
+            job, now = self.jobs[group], int(self._context.clock.now())
+            old = self.jobs.get(group_of_missing(job))
+            new = update_error(job, self.machines_of(group), old, now)
+            if new is None:
+                return False
+            await self._write({group_of(new): new})
+            return old is None or not old.is_late
 
     async def remove(self, group: str) -> None:
         async with self._lock:
@@ -127,7 +106,7 @@ class ScheduleService:
     async def repair(self) -> None:
         async with self._lock:
             await self._write({group: self.jobs[group] for group in self._outdated})
-            await self._machines.write()
+            await self.machines.write()
 
     async def _write(self, jobs: Mapping[str, ScheduledJob]) -> None:
         """The entry of another node may arrive first and outrank ours. Then this writes again."""

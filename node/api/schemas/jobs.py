@@ -21,9 +21,8 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     deadline: str | None
     counted: bool  # whether it is late, and that is an error already
     muted: bool
-    missing: str = (
-        ""  # If the row is only about machines that have stopped, it names them, as in `web2 and web3`.
-    )
+    # A job with missing machines has a second row, which names them, as in `web2 and web3`.
+    missing: str = ""
 
 
 class JobList(msgspec.Struct, frozen=True):

@@ -10,8 +10,9 @@ from aggregator.base.steps import finish
 from aggregator.base.times import DAY
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.schedules.entries import with_check_in, without_watch
-from aggregator.schedules.machines import add_run, follow_missing, judge_machines
 from aggregator.schedules.misses import find_miss, group_of, group_of_missing
+from aggregator.schedules.missing import judge_machines, update_error
+from aggregator.schedules.streaks import add_run
 from aggregator.state import Decision, kinds
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.job_machines import SHARD_MACHINES, JobMachine, MachineState, join_machines
@@ -61,7 +62,7 @@ class Job:
             self.job, self._list(), self.now, self.complete_since, lambda name: self.left.get(name, 0)
         )
         self.machines |= {each.name: each for each in finish(verdicts)}
-        if entry := follow_missing(self.job, self._list(), self.error, self.now):
+        if entry := update_error(self.job, self._list(), self.error, self.now):
             self.error = entry
             self.history.append(entry.missing.names if entry.is_late else ())
 
@@ -80,6 +81,15 @@ def test_one_error_names_the_machines_that_stop_until_they_run_again(plan):
     assert job.history == [(), ("b",), ("b", "c"), ("c",), (), ("b",)]
     assert job.error.turn > turn
     assert group_of(job.error) == group_of_missing(job.job) != group_of(job.job)
+
+
+def test_machine_that_runs_only_now_and_then_is_named_each_time():
+    job = Job(every="1d")
+    job.repeat(3, "a", "b")
+    for _ in range(3):
+        job.repeat(2, "a")
+        job.repeat(1, "a", "b")
+    assert job.history == [(), *[("b",), ()] * 3]
 
 
 def test_machine_is_named_at_its_first_deadline_although_it_runs_later_than_the_other():
@@ -161,7 +171,7 @@ def test_short_lived_workers_are_never_missing_and_start_anew_under_an_old_name(
         job.repeat(24, "a", period=300)
     assert job.history == [()]
     assert job.machines["b"].state is MachineState.DROPPED
-    assert job.machines["b"].first == START + 4 * HOUR
+    assert job.machines["b"].streak_began == START + 4 * HOUR
 
 
 @pytest.mark.parametrize(
@@ -227,9 +237,9 @@ def test_starts_repeats_and_late_check_ins_change_nothing():
     assert job.machines == before
 
 
-def entry(name, ended, state=MachineState.RAN, score=4):
+def entry(name, ended, state=MachineState.RAN, streak=3):
     return JobMachine(
-        JobRun(ended, "failed", 10**6, name), state, ended + 60, ended + 90, score, ended, ended
+        JobRun(ended, "failed", 10**6, name), state, ended + 60, ended + 90, streak, ended, ended
     )
 
 
@@ -246,5 +256,5 @@ def test_shards_join_in_any_order_and_fit_into_a_decision():
 
 
 def test_machines_of_single_runs_do_not_fill_a_shard():
-    pods = [entry(f"pod-{each}", START + 60 * each, score=1) for each in range(100)]
+    pods = [entry(f"pod-{each}", START + 60 * each, streak=1) for each in range(100)]
     assert len(join_machines([entry("web1", START), *pods])) == 5

@@ -13,6 +13,7 @@ from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.book import PatternBook, rank
 from aggregator.grouping.patterns.splitting import choose_merges
 from aggregator.grouping.patterns.statement import Statement
+from aggregator.schedules.entries import read_job
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person
 from aggregator.state.declaration import Change
@@ -95,7 +96,7 @@ def join_members(
             or shared.read(kinds.MUTE, whole)
         ):
             continue
-        if shared.read(kinds.JOB, statement.group):  # its issue follows its own runs
+        if read_job(shared, statement.group):  # its issue follows its own runs
             continue
         if len(joined(shared, name)) + added[name] <= MEMBERS:
             merges[whole] = Decision(
@@ -125,9 +126,7 @@ def find_corrections(shared: SharedState) -> Iterator[Correction]:
             kinds.MUTE, canonical(shared, member)
         )
         for place, (pattern, merge) in enumerate(found):
-            is_wrong = (
-                place > 0 or pattern.split or member in declined or bool(shared.read(kinds.JOB, member))
-            )
+            is_wrong = place > 0 or pattern.split or member in declined or bool(read_job(shared, member))
             if is_automatic(merge) and (is_wrong or is_muted):
                 yield Correction(replace(merge, value=None, origin=CORRECTED), is_wrong)
 

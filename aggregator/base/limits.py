@@ -40,6 +40,7 @@ SEQUENCE = 2**53  # numbers of records in a session are lower; SQLite would hold
 CONNECTIONS = 1_024  # of one user to the ingest socket
 
 MACHINE_CHARS = 64  # Linux allows no longer host name.
+CONTAINER_ID = "[0-9a-f]{12}"  # Docker and Podman generate host names of this form.
 HISTORY_DAYS = 30  # Daily counts are kept for this long.
 CHAT_NAME = r"^[a-z0-9][a-z0-9_-]{0,49}\Z"
 SEARCH_CHARS = 32_768  # of the text of a search, which may be a whole stack trace

@@ -22,7 +22,6 @@ Text = Annotated[str, msgspec.Meta(max_length=limits.NAME_CHARS)]
 
 CHECK_IN_BYTES = 16 * 1024  # of a frame
 LONGEST_RUN = 366 * 86_400  # seconds
-_CONTAINER_ID = re.compile(r"[0-9a-f]{12}")  # Docker and Podman use it as the host name.
 
 
 class SentCheckIn(msgspec.Struct, frozen=True):
@@ -65,7 +64,8 @@ def accept_check_in(sent: SentCheckIn, service: str, machine: str, oldest: float
     """
     if not sent.name.strip():
         raise BadRecord("check-in has an empty name: give the job a name")
-    is_local = sent.machine in ("", os.uname().nodename) or _CONTAINER_ID.fullmatch(sent.machine)
+    is_container = re.fullmatch(limits.CONTAINER_ID, sent.machine)
+    is_local = is_container or sent.machine in ("", os.uname().nodename)
     schedule, zone = translate_timer(sent.schedule, sent.zone)
     return CheckIn(
         service=_clean(sent.service or service),

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import time
 from collections.abc import Mapping, Sequence
 from hashlib import blake2b
@@ -75,8 +76,9 @@ def _hand_over(job: Map, run: Map, settings: Settings) -> str:
     problem = explain_denial(settings).removeprefix("aggregator: ")
     if settings.on_absent == "drop":
         return problem
-    # Each run replaces the file of the run before, so a frequent job cannot fill the spool.
-    name = blake2b(ascii((os.geteuid(), job)).encode(), digest_size=limits.SESSION_BYTES).hexdigest()
+    # Each run replaces the file of this host's run before, so a frequent job cannot fill the spool.
+    identity = os.geteuid(), job, settings.host or _find_lasting_host()
+    name = blake2b(ascii(identity).encode(), digest_size=limits.SESSION_BYTES).hexdigest()
     directory = spool_directory(settings)
     try:
         replace_file(directory, f"{name}.check-in", frame)
@@ -84,6 +86,13 @@ def _hand_over(job: Map, run: Map, settings: Settings) -> str:
         remedy = "start the node, or set AGGREGATOR_SPOOL"
         return problem or f"could not save this run in {directory} ({error.strerror}): {remedy}"
     return problem
+
+
+def _find_lasting_host() -> str:
+    """The host name, or "" in a container or pod, where each run may have a new generated name."""
+    host = os.uname().nodename
+    is_generated = re.fullmatch(limits.CONTAINER_ID, host) or "KUBERNETES_SERVICE_HOST" in os.environ
+    return "" if is_generated else host
 
 
 def _ask(frame: bytes, settings: Settings) -> Map:

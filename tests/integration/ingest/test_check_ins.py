@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 import trio
 
+from aggregator.reporters.exec.check_in import check_in
 from node.ingest import sentry_check_ins
 from node.ingest.check_ins import SentCheckIn, accept_check_in
 from node.store import StoreError, Trouble
@@ -124,6 +125,28 @@ async def test_spool_keeps_only_the_last_run_of_a_job_with_its_time_and_without_
         aside.rename(file)
         await node.until(lambda: bool(found) and not os.listdir(tmp_path / "spool"))
     assert [(each.at, each.every) for each in found] == [(int(ended), "1m")]
+
+
+@pytest.mark.parametrize(
+    ("hosts", "variables", "files"),
+    [
+        (["web1", "web2", "web1"], {}, 2),
+        (["3f2a9c41be07", "0b1c2d3e4f56"], {}, 1),
+        (["backup-1-x7k2p", "backup-2-m4q9z"], {"KUBERNETES_SERVICE_HOST": "127.0.0.1"}, 1),
+    ],
+)
+def test_shared_spool_keeps_a_run_of_each_host_but_not_of_each_container(
+    tmp_path, monkeypatch, hosts, variables, files
+):
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    places = {"AGGREGATOR_SOCKET": tmp_path / "absent.sock", "AGGREGATOR_SPOOL": tmp_path / "spool"}
+    for name, value in (places | variables).items():
+        monkeypatch.setenv(name, str(value))
+    for host in hosts:
+        uname = os.uname_result(("Linux", host, "", "", ""))
+        monkeypatch.setattr(os, "uname", lambda uname=uname: uname)
+        assert not check_in(["backup.sh"], "db", {"every": "1d"}, 0, 1.0)
+    assert len(os.listdir(tmp_path / "spool")) == files
 
 
 @pytest.mark.long

@@ -114,6 +114,7 @@ files() {
     fill systemd/user/error-aggregator-units.service "$user_units/$WATCHER"
     fill systemd/user/error-aggregator.service "$user_units/error-aggregator.service"
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
+    put systemd/user/error-aggregator-sentry.socket "$user_units/$SENTRY"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
     put systemd/tmpfiles.conf "$lib/tmpfiles.d/error-aggregator.conf"
     manual
@@ -163,14 +164,15 @@ uninstall() {
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
     rm -f "$dest$bash_completion" "$dest$zsh_completion" "$dest$man_page"
-    rm -f "$dest$user_units/error-aggregator.service" "$dest$user_units/error-aggregator.socket"
+    rm -f "$dest$user_units/error-aggregator.service" "$dest$user_units/error-aggregator.socket" "$dest$user_units/$SENTRY"
     rm -f "$dest$units/$FAILED" "$dest$user_units/$FAILED" "$dest$units/$WATCHER" "$dest$user_units/$WATCHER"
     for each in "$dest"/etc/systemd/system/*.d/error-aggregator-failed.conf; do # from `aggregator units enable`
         if [ -e "$each" ]; then rm "$each" && rmdir --ignore-fail-on-non-empty "${each%/*}"; fi
     done
     for each in $SERVICES $WEB $KERNEL $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
     if here && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
-    if here; then rm -rf /run/error-aggregator /var/lib/error-aggregator-kernel /var/lib/private/error-aggregator-kernel; fi
+    if here; then rm -rf /run/error-aggregator /run/error-aggregator-journal; fi
+    if here; then rm -rf /var/lib/error-aggregator-kernel /var/lib/private/error-aggregator-kernel; fi
     echo "left, to be removed by hand: /etc/error-aggregator (configuration), /var/lib/error-aggregator (key, fleet, counts),"
     echo "/var/spool/error-aggregator (records that wait), /etc/credstore/error-aggregator.* (tokens), the account error-aggregator"
 }

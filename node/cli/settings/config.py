@@ -5,8 +5,6 @@ So a change first asks the node which file it reads. If that is another one, and
 """
 
 import os
-import shutil
-import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -29,6 +27,7 @@ from node.cli.settings.fleet_settings import (
     read_fleet,
 )
 from node.cli.settings.repository_check import warn_of_obstacles
+from node.cli.settings.sdk_port import find_port_unit
 from node.cli.tables import table, wrap
 from node.config import SETTINGS, ConfigError, Loaded, Setting, SetupError, value_of
 from node.config.edit import check, find_place, set_values
@@ -50,7 +49,6 @@ from node.config.values import Secret
 from node.upgrade.settings import explain_retired
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
-SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
 OTHER_KEY = (
     "the key below works only on this machine, and the one of sentry.key_hash still works, too. "
     "To replace that one, run `aggregator config unset sentry.key_hash`, and then this command again"
@@ -303,7 +301,7 @@ def enable_sentry(cli: Cli, sentry: bool = True, otlp: bool = False) -> Answer:
         key = load_key(directory)
     values = {"sentry.listen": address} | ({} if key_hash else {"sentry.key_hash": hash_key(key)})
     answer = change(cli, values, [] if key_hash in ("", hash_key(key)) else [OTHER_KEY])
-    if answer.value.path == str(SYSTEM_FILE) and not let_systemd_keep_port(address):
+    if (unit := find_port_unit(cli, answer.value.path)) and not unit.hold(address):
         answer.value.warnings.append(PORT_NOT_KEPT)
     variables = {
         "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}",
@@ -313,21 +311,6 @@ def enable_sentry(cli: Cli, sentry: bool = True, otlp: bool = False) -> Answer:
     dsn = f"http://{key}@{address}/1" if sentry else ""
     changed = msgspec.structs.replace(answer.value, sentry_dsn=dsn, otlp=variables if otlp else {})
     return Answer(changed, changed_text, answer.code)
-
-
-def let_systemd_keep_port(address: str) -> bool:
-    """Enable the socket unit, and restart the service so that it uses the unit. Returns whether it worked."""
-    systemctl = shutil.which("systemctl")
-    if not systemctl:
-        return False
-    show = [systemctl, "show", "--property=Listen", "--value", SENTRY_UNIT.name]
-    shown = subprocess.run(show, capture_output=True, text=True, check=False)  # noqa: S603  # fixed words
-    if address not in shown.stdout.split():
-        return False
-    if SENTRY_UNIT.exists():
-        return True
-    steps = (("enable", SENTRY_UNIT.name), ("try-restart", "error-aggregator.service"))
-    return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)  # noqa: S603  # fixed words
 
 
 def pause(cli: Cli) -> Answer:

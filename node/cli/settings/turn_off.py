@@ -1,14 +1,12 @@
 """`aggregator disable`: each option undoes the same option of `enable`."""
 
-import shutil
-import subprocess
-
 from node.api.client import Refused, Unreachable
 from node.cli.command import Answer, Cli
 from node.cli.fleet.role import require_full_node
 from node.cli.settings import config as settings
 from node.cli.settings.config import change
 from node.cli.settings.fleet_settings import change_fleet, is_in_fleet
+from node.cli.settings.sdk_port import SOCKET, find_port_unit
 
 SHARED_PORT = "Sentry and OpenTelemetry SDKs share one port, so this turns off both."
 FLEET_UNCHANGED = "the fleet's setting is unchanged. Run this again while the node runs"
@@ -43,10 +41,10 @@ def close_port(cli: Cli) -> Answer:
     address = cli.loaded.config.sentry.listen
     remote = cli.loaded.config.sentry.remote_listen
     answer = change(cli, {"sentry.listen": ""} | ({"sentry.remote_listen": ""} if remote else {}))
-    if answer.value.path == str(settings.SYSTEM_FILE) and not release_port():
+    if (unit := find_port_unit(cli, answer.value.path)) and not unit.release():
+        command = " ".join(("systemctl", *unit.options, "disable", "--now", SOCKET))
         answer.value.warnings.append(
-            "systemd still holds the port, so SDKs wait in vain. "
-            f"Run `systemctl disable --now {settings.SENTRY_UNIT.name}`, and restart the node"
+            f"systemd still holds the port, so SDKs wait in vain. Run `{command}`, and restart the node"
         )
     lines = [answer.as_text(), SHARED_PORT]
     if address:
@@ -56,17 +54,3 @@ def close_port(cli: Cli) -> Answer:
     if remote:
         lines.append(f"For remote programs: aggregator config set sentry.remote_listen {remote}")
     return Answer(answer.value, "\n".join(lines), answer.code)
-
-
-def release_port() -> bool:
-    """Disable the socket unit, and restart the service, which holds the socket too. Returns whether it worked."""
-    if not settings.SENTRY_UNIT.exists():
-        return True
-    systemctl = shutil.which("systemctl")
-    if not systemctl:
-        return False
-    steps = (
-        ("disable", "--now", settings.SENTRY_UNIT.name),
-        ("try-restart", "error-aggregator.service"),
-    )
-    return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)  # noqa: S603  # fixed words

@@ -2,7 +2,6 @@
 
 import pytest
 
-from node.cli.settings import config as settings
 from node.cli.settings.turn_off import disable
 from node.config import load
 from tests.integration.command_line import CommandLine
@@ -32,19 +31,6 @@ def test_disable_says_that_it_cannot_reach_the_fleet(home):
     home.state.mkdir()
     (home.state / "fleet.json").touch()
     assert "the fleet's setting is unchanged" in home.do(disable, ci=True).out
-
-
-def test_disable_takes_the_port_from_systemd_or_warns(home, tmp_path, monkeypatch):
-    monkeypatch.setattr(settings, "SYSTEM_FILE", home.config)
-    monkeypatch.setattr(settings, "SENTRY_UNIT", tmp_path / "port.socket")
-    monkeypatch.setenv("PATH", str(tmp_path))
-    assert "warning" not in home.do(disable, sentry=True).out
-    settings.SENTRY_UNIT.touch()
-    assert "systemctl disable --now port.socket" in home.do(disable, sentry=True).out
-    (tmp_path / "systemctl").write_text(f'#!/bin/sh\necho "$2" >>{tmp_path}/calls\n')
-    (tmp_path / "systemctl").chmod(0o700)
-    assert "warning" not in home.do(disable, sentry=True).out
-    assert (tmp_path / "calls").read_text().split() == ["disable", "try-restart"]
 
 
 def test_json_names_all_changes(home):

@@ -776,26 +776,6 @@ def test_enable_stores_the_hash_of_its_key_only_once(tmp_path, monkeypatch, addr
     assert load(home.config, {}).config.sentry.key_hash == first
 
 
-def test_enable_lets_systemd_keep_the_port_of_the_service_or_warns(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str
-) -> None:
-    home = CommandLine(tmp_path)
-    monkeypatch.setattr(settings, "SENTRY_ADDRESS", address)
-    monkeypatch.setattr(settings, "SYSTEM_FILE", home.config)
-    monkeypatch.setattr(settings, "SENTRY_UNIT", tmp_path / "enabled")
-    monkeypatch.setenv("PATH", str(tmp_path))
-    assert "can take the port" in home.do(settings.enable, sentry=True).out
-    (tmp_path / "systemctl").write_text(
-        f'#!/bin/sh\n[ "$1" = show ] && echo "{settings.SENTRY_ADDRESS} (Stream)" || echo "$2" >>{tmp_path}/enabled\n'
-    )
-    (tmp_path / "systemctl").chmod(0o700)
-    for _ in range(2):
-        assert "can take the port" not in home.do(settings.enable, sentry=True).out
-    assert (tmp_path / "enabled").read_text().split() == ["enable", "try-restart"]
-    home.config.write_text('[sentry]\nlisten = "127.0.0.1:1"\n')
-    assert "can take the port" in home.do(settings.enable, sentry=True).out
-
-
 def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:
     key = load_key(tmp_path)
     assert len(key) == 32

@@ -189,13 +189,18 @@ class Request:
         self.method, self.path, self.query, self._version = first.groups("")
         self.headers = await self._read_headers()
 
-    async def keep_body(self, most: int) -> int | None:
-        """Receive the body, so that it can be read after the answer. Returns the bytes held; None: too many."""
+    async def keep_body(self, most: int) -> bytes | None:
+        """Receive the body, so that it can be read after the answer. Returns it, or None if it is too large."""
         self._unread = self._receive_body()
         async for piece in self._unread:
             self._kept += piece
             if len(self._kept) > most:
                 return None
+        return bytes(self._kept)
+
+    @property
+    def size(self) -> int:
+        """The bytes that the request holds."""
         return sum(map(len, (self._kept, self._rest, *self.headers, *self.headers.values())))
 
     async def read_body(self) -> AsyncGenerator[bytes]:
@@ -312,6 +317,26 @@ class Request:
         with contextlib.suppress(trio.BrokenResourceError):  # the client has gone
             if data:
                 await self._stream.send_all(data)
+
+
+class ReplayedRequest(Request):
+    """A request that an earlier run of the node has answered. It has no connection, and its user is not charged."""
+
+    def __init__(self, user: int, encoding: str, body: bytes) -> None:  # pyright: ignore[reportMissingSuperCall]
+        self.user, self.headers, self.is_answered = user, {"content-encoding": encoding}, True
+        self._body = body
+
+    async def wait_turn(self) -> None:
+        await trio.lowlevel.checkpoint()
+
+    def take_turn(self) -> contextlib.AbstractAsyncContextManager[None]:
+        return contextlib.nullcontext()
+
+    def charging(self) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+    async def read_body(self) -> AsyncGenerator[bytes]:
+        yield self._body
 
 
 class HttpServer:

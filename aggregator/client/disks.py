@@ -67,6 +67,13 @@ def is_out_of_space(directory: os.PathLike[str]) -> bool:
     return lacks_blocks or lacks_inodes
 
 
+def is_in_memory(directory: os.PathLike[str]) -> bool:
+    """Whether a directory is on a tmpfs. Raises `OSError`."""
+    number = os.stat(directory).st_dev
+    device = f"{os.major(number)}:{os.minor(number)}"
+    return any(mount.device == device and mount.type == "tmpfs" for mount in _read_mounts())
+
+
 def _read_mounts() -> Iterator[_Mount]:
     try:
         # Temporal's sandbox forbids the built-in `open` while a workflow runs.

@@ -48,6 +48,7 @@ class Delivery:
         self.user = user
         self.failure = ""
         self.may_wait = False  # no program waits for it, so its batch may grow
+        self.is_from_sdk = False
         self.done = trio.Event()
         self._on_stored = on_stored
 
@@ -72,7 +73,8 @@ async def deliver(
         await batcher.wait_room()
         async with step():
             batcher.begin_round()
-            if error := batcher.take(sent, frame, True, {"uid": delivery.user}, Slice(), record.unread):
+            sender, is_from_sdk = {"uid": delivery.user}, delivery.is_from_sdk
+            if error := batcher.take(sent, frame, True, sender, Slice(), record.unread, is_from_sdk):
                 batcher.reply_to(delivery).has_backlog = delivery.may_wait
                 return error.template
         await trio.lowlevel.checkpoint()

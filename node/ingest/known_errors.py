@@ -32,6 +32,7 @@ from aggregator.signature.cause import find_cause
 from node.clock import Slice
 from node.grouping.patterns.naming import Naming
 from node.identity import UNKNOWN_USER
+from node.ingest.crashes import hash_innermost_lines
 from node.ingest.defences.long_records import Unfinished, is_long
 from node.ingest.keys import make_key, make_values_key, shape_of, without_variables
 from node.ingest.messages import Sent
@@ -83,6 +84,7 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
     reported: float = 0.0  # its latest occurrence without `unless_since`
     offer_from: float = 0.0  # Unix seconds; none of its records is kept as an occurrence before that
     fault: FaultKind | None = None  # Its records may be evidence of this fault.
+    lines: tuple[int, ...] = ()  # See `hash_innermost_lines`.
 
     def seen(self) -> Seen:
         """Its occurrences in the batch."""
@@ -279,6 +281,7 @@ class KnownErrors:
         known = KnownError(
             template, reservoir, has_variables, is_probed=bool(miss.shape), freedom=freedom
         )
+        known.lines = hash_innermost_lines(record)
         # A caller of `sentry.remote_listen` has no account here, and may run on another machine.
         if user != UNKNOWN_USER and may_be_evidence(record):
             known.fault = match_wording(record)

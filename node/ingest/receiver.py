@@ -92,6 +92,8 @@ class Connection(RecordStream):
     @property
     def events(self) -> int:
         """The events for which the receiver should wait. A paused connection goes on at once: it can be written to."""
+        if self.is_waiting and not self.out:
+            return 0
         if self.out or self.paused:
             return OUT
         return IN if self.reading and not self.ended else 0
@@ -99,7 +101,9 @@ class Connection(RecordStream):
     @property
     def stuck(self) -> bool:
         """Whether the client has to go on: it said nothing yet, or did not finish a frame, or reads no answers."""
-        return bool(self.json is None or self.rest or self.out) and not self.pending
+        return (
+            bool(self.json is None or self.rest or self.out) and not self.pending and not self.is_waiting
+        )
 
     @property
     def finished(self) -> bool:
@@ -148,6 +152,10 @@ class Connection(RecordStream):
             return
         except OSError:  # the client hears nothing more, but what it sent before still counts
             self.out.clear()
+
+    def _stop_waiting(self) -> None:
+        super()._stop_waiting()
+        self._on_answer(self)
 
     def _answer_single(self, result: KnownError | str | Answer) -> Answer:
         if isinstance(result, dict):
@@ -384,7 +392,7 @@ class Receiver:
         if self._connections.get(connection.handle) is not connection:
             return
         self._watch(connection, connection.events)
-        if connection.paused and not connection.out:
+        if connection.paused and not connection.out and not connection.is_waiting:
             # Continue with this connection first, so that few connections hold large buffers.
             self._ready.add(connection.user, connection.handle, first=True)
         held = len(connection.rest) + len(connection.out)

@@ -40,6 +40,7 @@ class RecordStream:
         self.json: bool | None = None  # lines instead of frames; None: nothing was read yet
         self.rest = b""  # what was not taken yet
         self.paused = False  # `rest` contains whole frames for which there was no time
+        self.is_waiting = False  # It is paused until the backlog has counted older events of SDKs.
         self.hello: bytes | None = None  # the session that must be opened before more is read
         self.session: Session | None = None
         self.over: Answer | None = None  # the last answer; nothing more is read
@@ -48,7 +49,7 @@ class RecordStream:
         self._sender = sender  # kept with samples
         self._only_writer = only_writer  # nobody else will send numbers that are missing in its session
         self._batch = 0  # number of the last batch for which the client waits
-        self._last = 0  # number of the last record
+        self._last: int = 0  # number of the last record
         self._repeating = False  # the last record was a repeat, so the next one probably is
 
     @property
@@ -65,7 +66,7 @@ class RecordStream:
         expected = self.session.next if self.session else 0
         view, start = memoryview(buffer), 0
         look, room = LOOK_BYTES, batch.room
-        self.paused = False
+        self.paused = self.is_waiting = False
         while self.hello is None and self.over is None:
             begin, stop = find(buffer, start, end)
             if not 0 < stop - begin <= most:
@@ -161,6 +162,10 @@ class RecordStream:
             self._last = session.next
         else:
             return
+        if sent.ended and self._batcher.crashes.must_wait(sent, self.user, self._batcher.now):
+            self.paused, self.is_waiting, self._last = True, True, last
+            self._batcher.crashes.call_on_progress(self._stop_waiting)
+            return
         try:
             error = self._batcher.take(sent, frame, self.json is True, self._sender, time)
         except BadRecord as reason:
@@ -182,6 +187,9 @@ class RecordStream:
             if error.freedom and shares_shape(sent, frame, self.json is True):
                 self._reply().shapes[self._last] = error.freedom
             self._batcher.batch.room -= 1
+
+    def _stop_waiting(self) -> None:
+        self.is_waiting = False
 
     def _take_unreadable(self, frame: memoryview, reason: str) -> None:
         """A hello, a check-in, an empty line, or no record at all."""

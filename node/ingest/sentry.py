@@ -34,7 +34,7 @@ from aggregator.records.sentry import HeadReader, count_dropped, hash_causes, re
 from aggregator.records.severity import severity_of
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
-from node.ingest.backlog import BODY_BYTES, Backlog
+from node.ingest.backlog import BODY_BYTES, Backlog, Progress
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, Packed, deliver, pack, with_personal
 from node.ingest.envelope import Body, read_dsn, read_items, read_pieces
@@ -104,7 +104,8 @@ class SentryReceiver:
         self, batcher: Batcher, directory: Path, salt: Salt, runs: FailedRuns | None = None
     ) -> None:
         self.trouble = ""  # why SDKs cannot connect now
-        self.backlog = Backlog(batcher)
+        self.backlog = Backlog(batcher, self._count_later)
+        self._progress: dict[Request, Progress] = {}  # of the requests that the backlog counts now
         self._batcher = batcher
         self._runs = runs or FailedRuns(batcher)
         self._directory = directory
@@ -159,12 +160,14 @@ class SentryReceiver:
         if not self.backlog.is_behind(request.user):
             return False
         with trio.move_on_at(deadline):
-            size = await request.keep_body(BODY_BYTES)
-            count = partial(self._count_later, request, kind, service)
-            return size is not None and self.backlog.add(request.user, size, count)
+            body = await request.keep_body(BODY_BYTES)
+            return body is not None and self.backlog.add(request, body, kind, service)
         raise BadRequest(408, TOO_SLOW)
 
-    async def _count_later(self, request: Request, kind: str, service: str) -> list[Delivery]:
+    async def _count_later(
+        self, request: Request, kind: str, service: str, progress: Progress
+    ) -> list[Delivery]:
+        self._progress[request] = progress
         with request.charging():
             try:
                 async with aclosing(read_pieces(request)) as pieces:
@@ -173,6 +176,8 @@ class SentryReceiver:
                 await self._count_refusal(request, error, service)
             except Exception as error:  # a bug in one request must not end the others
                 log.error("request failed", reason=type(error).__name__, exc_info=True)
+            finally:
+                del self._progress[request]
         return []
 
     async def _take_all(
@@ -308,20 +313,26 @@ class SentryReceiver:
     async def _count_once(self, name: str, record: Packed, request: Request) -> Seen | None:
         """Count a record in the growing batch, unless its user has sent one with this name before."""
         key = request.user, name
-        known = self._events.get(key)
+        known, progress = self._events.get(key), self._progress.get(request)
+        if progress and not progress.begin_event():
+            self._remember(key, None)
+            return None
         if key in self._events and not (known and known.failure):
             return None
         delivery = Delivery(request.user, partial(self._mark_stored, key))
-        delivery.may_wait = request.is_answered
+        delivery.may_wait, delivery.is_from_sdk = request.is_answered, True
         self._remember(key, delivery)
         try:
-            return await deliver(
+            seen = await deliver(
                 self._batcher, record, delivery, partial(self._compute, request, len(record.whole))
             )
         except BaseException:
             self._events.pop(key, None)
             delivery.on_failure("not counted")
             raise
+        if progress:
+            progress.mark_counted()
+        return seen
 
     def _read(self, payload: bytes, service: str, user: int) -> tuple[str, Packed | None, int]:
         """Id, record and a hash of the innermost cause. The decoded event needs 30 times as much memory."""

@@ -16,7 +16,9 @@ from node.config import Places
 from node.config.live import LiveSettings
 from node.context import Context
 from node.identity import Identity, load_or_make, remember_machine
+from node.ingest.backlog import Backlog
 from node.ingest.occurrences import OccurrenceKeeper
+from node.ingest.request_journal import Journal, find_directories
 from node.ingest.service import IngestService
 from node.store import Store
 from node.store.counts import CountStore, open_counts
@@ -69,6 +71,11 @@ def keep_occurrences(
     keeper = OccurrenceKeeper(store, settings)
     ingest.batcher.offer_to(keeper)
     return keeper
+
+
+async def start_backlog(nursery: trio.Nursery, backlog: Backlog, paths: Places, peer: str) -> None:
+    """Call it before the ingest starts, so that a crash in the spool waits for its event in the journal."""
+    await nursery.start(backlog.run, Journal(find_directories(paths), peer, paths.directory))
 
 
 async def stop_listening(

@@ -29,7 +29,14 @@ from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.ports import serve_port, serve_sentry, serve_socket_on_demand
-from node.roles.common import LEAVING, Running, keep_occurrences, open_machine, stop_listening
+from node.roles.common import (
+    LEAVING,
+    Running,
+    keep_occurrences,
+    open_machine,
+    start_backlog,
+    stop_listening,
+)
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.delivery import read_sender_state
@@ -78,8 +85,8 @@ async def run_role(
         await nursery.start(serve_socket_on_demand, passed.get("control"), paths.control, load)
         if config.control.metrics:
             await nursery.start(_serve_metrics, services, config.control.metrics)
+        await start_backlog(nursery, sentry.backlog, paths, services.context.peer)
         await nursery.start(ingest.run, passed)
-        nursery.start_soon(sentry.backlog.run)
         await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
         yield Running(
             nursery,

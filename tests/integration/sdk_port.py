@@ -7,6 +7,7 @@ import trio
 
 from node.http_server import HttpServer
 from node.ingest.otlp import SdkReceiver
+from node.ingest.request_journal import Journal
 from node.ingest.sentry import load_key
 from node.ingest.sockets import bind_loopback
 from tests.integration.kit import PATIENCE, ingesting
@@ -17,6 +18,11 @@ async def sdk_port(folder):
     """The node, an HTTP client, and the key."""
     async with sdk_receiver(folder) as parts:
         yield parts[:3]
+
+
+def journal_in(folder, peer="alice"):
+    (folder / "memory").mkdir(exist_ok=True)
+    return Journal([folder / "memory"], peer, folder)
 
 
 @asynccontextmanager

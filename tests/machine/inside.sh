@@ -137,6 +137,7 @@ aggregator doctor --offline || fail "doctor found a problem"
 
 say "uninstall"
 make --no-print-directory -C /src uninstall
+[ ! -e /run/error-aggregator-journal ] || fail "the journal's directory is left"
 [ ! -e /run/error-aggregator ] || fail "/run/error-aggregator is left"
 find / -xdev \( -path /proc -o -path /sys -o -path /src -o -path /dist -o -path /tmp -o -path /var/log \) -prune -o \
     -name '*error-aggregator*' -print | sort | tee /tmp/left

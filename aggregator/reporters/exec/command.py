@@ -106,6 +106,7 @@ class _Command:
         self._problem = ""  # This is a reason that the command cannot give itself.
         self._has_failed_itself = False  # The command has failed regardless of `_problem`.
         self._started_at, self._seconds = time.time(), 0.0
+        self._ended_at: float | None = None
         self._earlier_kills = count_memory_kills()
         self._terminations: list[float] = []  # SIGTERM came at these times, in Unix seconds.
         # Under systemd, or with a schedule that `timeout` enforces, SIGTERM may itself mean a failure.
@@ -163,7 +164,7 @@ class _Command:
             # If both outputs share a log, the relay does not let the command notice that the log is full.
             self._has_failed_itself = relay.is_mixed and self.status != 0
             self.status = 1 if self.status in (0, -signal.SIGPIPE) else self.status
-        self._seconds = time.monotonic() - started
+        self._ended_at, self._seconds = time.time(), time.monotonic() - started
         if self._terminations and self._may_be_stopped:
             self._stopped_at = self._terminations[0]
         if not self._terminations and as_exit_status(self.status) == BY_SIGNAL + signal.SIGTERM:
@@ -249,8 +250,9 @@ class _Command:
         from aggregator.reporters.job import Job
 
         ran_out_of_memory = count_memory_kills() > self._earlier_kills
+        names = self._listener.read_names()
         job = Job(
-            self._arguments, status, seconds, ran_out_of_memory, learned=self._listener.read_names()
+            self._arguments, status, seconds, ran_out_of_memory, learned=names, ended_at=self._ended_at
         )
         run = Run(
             job,

@@ -6,8 +6,8 @@ is a private file on a tmpfs, from before its answer until its commit. The backl
 
 import contextlib
 import os
+import secrets
 import stat
-import tempfile
 from collections.abc import Sequence
 from hashlib import blake2b
 from pathlib import Path
@@ -71,16 +71,13 @@ class Journal:
 
     def write(self, request: SavedRequest) -> str | None:
         """Returns the path of the new file, or None if no directory has room."""
+        data = msgspec.msgpack.encode(request)
         for directory in self._directories:
-            path = ""
-            try:
-                handle, path = tempfile.mkstemp(prefix=self._prefix, dir=directory)
-                with open(handle, "wb") as file:
-                    file.write(msgspec.msgpack.encode(request))
-            except OSError:
-                remove(path)
-            else:
-                return path
+            # Nobody can guess the name, and take it first.
+            path = f"{directory}/{self._prefix}{secrets.token_hex(8)}"
+            with contextlib.suppress(OSError):
+                if _create(path, data):
+                    return path
         return None
 
     def read(self) -> list[tuple[SavedRequest, str]]:
@@ -96,6 +93,18 @@ class Journal:
             except OSError as error:
                 log.warning("could not read the journal", place=str(path), reason=error.strerror)
         return sorted(found, key=lambda each: (each[0].session, each[0].number))
+
+
+def _create(path: str, data: bytes) -> bool:
+    """Returns whether all was written. With `tempfile` and `open`, this would take much longer. Raises `OSError`."""
+    handle, written = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), 0
+    try:
+        written = os.write(handle, data)
+    finally:
+        os.close(handle)
+        if written < len(data):
+            remove(path)
+    return written == len(data)
 
 
 def _is_own_file(found: os.stat_result) -> bool:

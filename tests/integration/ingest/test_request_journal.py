@@ -80,3 +80,10 @@ def test_systemd_keeps_the_directory_of_the_service():
     unit = (Path(__file__).parents[3] / "systemd/error-aggregator.service").read_text().splitlines()
     assert f"RuntimeDirectory=error-aggregator {request_journal.SERVICE_DIRECTORY.name}" in unit
     assert "RuntimeDirectoryPreserve=yes" in unit
+
+
+def test_full_directory_keeps_no_part_of_a_request(tmp_path, monkeypatch):
+    with monkeypatch.context() as full:
+        full.setattr(os, "write", lambda *_: 1)
+        assert Journal([tmp_path], "alice", tmp_path).write(REQUEST) is None
+    assert not list(tmp_path.iterdir())

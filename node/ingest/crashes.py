@@ -54,7 +54,8 @@ class _Command(msgspec.Struct, gc=False):
         if not earliest <= event.at <= self.ended:
             return False
         # The account is unknown if the program runs in a container, or has ended before the node accepted its request.
-        if theirs.user != ours.user and (theirs.user, theirs.service) != (UNKNOWN_USER, ours.service):
+        may_be_own = theirs.service == ours.service or (self.lines and not theirs.service)
+        if theirs.user != ours.user and not (theirs.user == UNKNOWN_USER and may_be_own):
             return False
         if not self.lines:  # The program has thrown a string, or has written its stack trace to a file.
             return theirs.ended and theirs.service in (ours.service, "")

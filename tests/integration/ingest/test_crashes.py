@@ -115,6 +115,15 @@ async def test_event_of_another_account_hides_no_crash(tmp_path, monkeypatch, us
         assert sum(counts.values()) == count
 
 
+async def test_event_without_account_and_service_needs_the_same_lines(tmp_path, monkeypatch):
+    monkeypatch.setattr(http_server, "user_of_tcp", lambda _: UNKNOWN_USER)
+    async with sdk_port(tmp_path) as port:
+        await send_all(port, EVENT)
+        for trace in ("", TRACE):
+            counts = await send_all(port, crash_record(END, trace=trace, service="mill"))
+            assert sum(counts.values()) == 2
+
+
 @pytest.mark.parametrize(
     ("before", "refused", "after"),
     [([], EVENT, RECORD), ([], RECORD, RECORD), ([EVENT], RECORD, RECORD)],

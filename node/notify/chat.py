@@ -17,6 +17,7 @@ from node.config.chats import key_of
 from node.config.values import Secret
 from node.notify import targets
 from node.notify.retry import retrying
+from node.notify.targets import Temporary
 
 SHARE = 0.8  # of a service's limit that the text may fill; Apprise adds the subject and escapes
 MARKDOWN_IN_TEXT = ("Discord", "Mattermost")  # they render Markdown in what Apprise calls plain text
@@ -54,34 +55,30 @@ def find_mistake(addresses: Secret, name: str = "") -> str:
     return ""
 
 
-async def send(addresses: Secret, note: Notification, seconds: float) -> str:
-    """Send to all addresses at once. Returns why some failed, or nothing."""
-    return await send_each(addresses, lambda _: note, seconds)
-
-
-async def send_each(
-    addresses: Secret, write_for: Callable[[str], Notification], seconds: float, name: str = ""
-) -> str:
-    """The same with a notification for each address, which may be empty. `name`: of the chat."""
+async def send(addresses: Secret, note: Notification, seconds: float, name: str = "") -> str:
+    """Send to all addresses at once. Returns why some failed, or nothing. `name`: of the chat."""
     troubles: list[str] = []
 
-    async def send_one(number: int, address: str) -> None:
-        note = write_for(address)
-        if not note.events:
-            return
-        service = await trio.to_thread.run_sync(_open, address, abandon_on_cancel=True)
-        if service is None:
-            troubles.append(_explain(number, name))
-        elif trouble := await _send_to(service, note, seconds):
-            troubles.append(f"{service.service_name} {trouble}")
+    async def collect(address: str) -> None:
+        troubles.append(await send_one(addresses, address, note, seconds, name))
 
     async with trio.open_nursery() as nursery:
-        for number, address in enumerate(addresses.reveal().split(), 1):
-            nursery.start_soon(send_one, number, address)
-    return "; ".join(sorted(troubles))
+        for address in addresses.reveal().split():
+            nursery.start_soon(collect, address)
+    return "; ".join(sorted(filter(None, troubles)))
 
 
-async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: float) -> str:
+async def send_one(
+    addresses: Secret, address: str, note: Notification, seconds: float, name: str, parts: int = 0
+) -> str:
+    """Send to one of the addresses, which has already accepted the first `parts` of the notification."""
+    service = await trio.to_thread.run_sync(_open, address, abandon_on_cancel=True)
+    if service is None:
+        return Temporary(_explain(addresses.reveal().split().index(address) + 1, name))
+    return await _send_to(service, note, seconds, parts)
+
+
+async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: float, parts: int) -> str:
     name = str(service.service_name)
     if name in PAGERS:
         note = replace(note, events=[each for each in note.events if each.kind != DIGEST])
@@ -104,14 +101,29 @@ async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: flo
     def post(text: str) -> bool:
         return bool(sender.notify(text, subject, kind, body_format=given))  # pyright: ignore[reportUnknownMemberType]  # a bare dict
 
-    for text in chat_messages(note, int(service.body_maxlen * SHARE), form):
+    texts = chat_messages(note, int(service.body_maxlen * SHARE), form)
+    for number, text in enumerate(texts[parts:], parts):
+        statuses: list[int] = []
         # Apprise pauses between two messages
-        if trouble := await _post(partial(post, text), seconds, service.request_rate_per_sec):
-            return trouble
+        if trouble := await _post(partial(post, text), seconds, service.request_rate_per_sec, statuses):
+            if not _may_repeat(service, statuses):
+                return f"{name} {trouble}"
+            temporary = Temporary(f"{name} {trouble}")
+            temporary.parts = number
+            return temporary
     return ""
 
 
-async def _post(post: Callable[[], bool], seconds: float, spare: float) -> str:
+def _may_repeat(service: apprise.NotifyBase, statuses: list[int]) -> bool:
+    """Apprise can only repeat a message for all recipients of an address, so none of them may have got it."""
+    if len(service) == 1:  # Earlier requests may have been a login.
+        return not statuses or targets.is_temporary(statuses[-1])
+    if not statuses:  # Other protocols than HTTP and SMTP do not show who has got the message.
+        return str(service.service_name) == "E-Mail"
+    return min(statuses) >= 300 and any(map(targets.is_temporary, statuses))
+
+
+async def _post(post: Callable[[], bool], seconds: float, spare: float, statuses: list[int]) -> str:
     """Run `post` in a thread. Each attempt has `seconds` and `spare`. Returns why it failed, or nothing."""
     pauses, trouble, is_over = list(targets.PAUSES), FAILED, False
 
@@ -126,7 +138,10 @@ async def _post(post: Callable[[], bool], seconds: float, spare: float) -> str:
         return not is_over
 
     try:
-        with trio.move_on_after(seconds + spare) as scope, retrying(partial(trio.from_thread.run, wait)):
+        with (
+            trio.move_on_after(seconds + spare) as scope,
+            retrying(partial(trio.from_thread.run, wait), statuses),
+        ):
             is_sent = await trio.to_thread.run_sync(post, abandon_on_cancel=True, limiter=THREADS)
             return "" if is_sent else trouble
     finally:

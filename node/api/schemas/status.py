@@ -63,6 +63,15 @@ class RunningProgram(msgspec.Struct, frozen=True):
     since: str  # The program has run on this machine without a gap since this time.
 
 
+class Undelivered(msgspec.Struct, frozen=True):
+    """The notifications that one target has not got."""
+
+    target: str  # command, webhook, chat, `chat NAME`, or machine
+    waiting: int  # These events have failed or wait behind a failed one. The node tries again.
+    given_up: int  # The count ends a day after the last event was given up.
+    trouble: str
+
+
 class Status(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     machines: dict[str, str]  # host names by peer id, of all nodes that are named here
@@ -101,6 +110,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     programs: list[RunningProgram] = []  # These run on this machine. The latest start comes first.
     faults: list[FaultRow] = []  # A light node does not know the faults of the fleet.
     held: int = 0  # errors that these or earlier faults hold
+    notifications: list[Undelivered] = []
 
 
 class Delivery(msgspec.Struct, frozen=True):

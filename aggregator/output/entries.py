@@ -67,6 +67,12 @@ def is_uncaught(trace: Trace) -> bool:
     )
 
 
+def _has_exception(stack: str) -> bool:
+    """The stack that a logger adds for `stack_info=True` has frames, but no exception."""
+    trace = find_last_trace(stack.split("\n")) if stack else None
+    return bool(trace and trace.raised.type and trace.raised.frames)
+
+
 @lru_cache(maxsize=32)  # findings share their earlier lines
 def read_head(line: str) -> LogLine | None:
     """The first line of an entry. A leading time or name is the logger's own, or that of an unknown wrapper."""
@@ -226,6 +232,8 @@ class Gatherer:
                     message=logged.message or remove_time(text).strip(),
                     is_debug=False,
                 )
+            elif not logged.level and _has_exception(logged.stack):
+                errors[index] = logged._replace(level="error")
         return errors
 
     def _find_announcement(self, trace: Trace, errors: dict[int, LogLine]) -> tuple[list[int], LogLine]:

@@ -11,7 +11,7 @@ __all__ = ["Level", "LogLine", "may_be_error", "read_log_line"]
 
 _HINTS = (
     *("err", "eror", "fail", "fata", "ftl", "crit", "severe", "panic", "alert", "emerg", "exception"),
-    *("priority", " # ", "role", "no server", "slurm", *kernel.HINTS),
+    *("priority", " # ", "role", "no server", "slurm", "traceback", "stack", *kernel.HINTS),
 )
 _OF_TIME = "0123456789-/:.,+TZ []|\t"
 _NUMBER = re.compile(r"level\W{1,4}\d")
@@ -19,7 +19,7 @@ _LETTER = re.compile(r'[EFC](?<![A-Za-z].)(?:\d{3,8} |[ "!])')
 
 
 def may_be_error(line: str) -> bool:
-    """A quick test that passes each line of level error, and few others."""
+    """A quick test that passes each line of level error or with a stack trace in a field, and few others."""
     small = line.lower()
     for hint in _HINTS:  # several times as fast as one expression
         if hint in small:

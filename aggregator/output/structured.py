@@ -54,6 +54,7 @@ _PAIR = re.compile(
 _JSON_PAIR = re.compile(r'"([\w.@\-]{1,64}+)": ?(?:("(?>(?:[^"\\]++|\\.)*))|(\d{1,9}+))')
 # of Python; of JavaScript, Java and .NET; of Go
 _FRAME = re.compile(r'\n(?:[ |]{2,9}File "|[ \t]{1,9}at \S|goroutine \d)')
+_STACK_NAME = re.compile(r"(?<![a-z])(?:exc|err|tb)|stack|trace")
 _LOCAL = re.compile(r"(?:    |│ )└ |(?:    |\| )-> (?! )|│ │ ")
 _COLOUR = re.compile(r"\x1b\[[0-9;]{0,20}+m")
 _SPEAKER = re.compile(r"^(?:(?:\[[^\]]{1,99}\]:?|\S{1,99}:) ){1,3}(?=(?:time|ts|t|level|lvl|at)=)")
@@ -150,6 +151,8 @@ def _translate(fields: Fields) -> Fields:
         return {"level": fields["s"], "error": _pick(details, ("error", "error.errmsg")), **fields}
     if "l" in fields and "m" in fields:  # zap's encoder for development
         return {"level": fields["l"], "msg": fields["m"], **fields}
+    if "@t" in fields and "@x" in fields:  # Serilog omits the level Information.
+        return {"@l": "information", **fields}
     if "prio" in fields and "subsystem" in fields:  # MySQL
         return {"level": fields.get("label"), **fields}
     is_valkey = fields.get("role") in _VALKEY_ROLES and "pid" in fields and "timestamp" in fields
@@ -185,13 +188,17 @@ def _read_fields(fields: Fields) -> LogLine | None:
     stack = stack or next((text for text in (cause, message) if "\n" in text), "")
     if level in ("error", "fatal") and not _FRAME.search(stack):
         stack = _find_traceback(fields) or stack
+    elif not level and not _FRAME.search(stack):
+        # Another field may quote a stack trace as data, such as the body of a request.
+        named = {name: value for name, value in fields.items() if _STACK_NAME.search(name)}
+        stack = _find_traceback(named) or stack
     if level and not message and not cause:
         message = _pick(fields, _RARE_MESSAGE_KEYS)
     if not cause and not stack:
         cause = _repair(describe_exception(fields))
     if cause not in message and cause not in ("<nil>", "null"):
         message = f"{message}: {cause}" if message else cause
-    if not (message or (level and stack)):
+    if not (message or (level and stack) or _FRAME.search(stack)):
         return None
     origin = f"{_pick(fields, _LOGGER_KEYS)} {message}"
     has_data = not _DATA_KEYS.isdisjoint(fields) or shows_statement(message, origin)

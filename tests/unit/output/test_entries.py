@@ -1,5 +1,6 @@
 """A log line, its following lines and its stack trace are one error, whatever stands between them."""
 
+import json
 from pathlib import Path
 
 import pytest
@@ -258,3 +259,30 @@ def test_variables_in_a_stack_trace_reach_no_log_lines(name):
 
 def test_an_earlier_line_of_json_loses_its_rows():
     assert remove_data(['{"level":30,"row":{"name":"Ann"},"msg":"saved"}']) == ["info: saved"]
+
+
+TRACEBACK = "\n".join(python("Halt: rye"))
+STACK_INFO = "\n".join(["Stack (most recent call last):", *python()[1:-1]])
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"message": "stopped", "exc_info": TRACEBACK}, ["Halt"]),
+        ({"message": "stopped", "exc_info": python("Halt: rye")}, ["Halt"]),
+        ({"message": "stopped", "tb": TRACEBACK}, ["Halt"]),
+        ({"event": "stopped", "exception": TRACEBACK}, ["Halt"]),
+        ({"msg": "stopped", "err": {"type": "TypeError", "stack": "\n".join(NODE)}}, ["TypeError"]),
+        ({"stack": "\n".join(NODE)}, ["TypeError"]),
+        ({"message": "stopped", "stack_trace": "\n".join(JAVA)}, ["JamException"]),
+        ({"message": "job failed", "error": "timeout"}, []),
+        ({"message": "job failed", "exc_info": "NoneType: None"}, []),
+        ({"event": "started", "stack": STACK_INFO}, []),
+        ({"message": "no error, we meet\n  at noon"}, []),
+        ({"message": "comment posted", "text": TRACEBACK}, []),
+        ({"message": "retrying", "level": "warning", "exc_info": TRACEBACK}, []),
+        ({"@t": "2026-03-03T10:00:00Z", "@mt": "retrying", "@x": "\n".join(JAVA)}, []),
+    ],
+)
+def test_json_line_without_a_level_is_an_error_only_with_a_stack_trace(fields, expected):
+    assert titles([json.dumps(fields)]) == expected

@@ -5,6 +5,11 @@ kind: ServiceAccount
 metadata:
   name: error-aggregator-pod-kills
 ---
+apiVersion: v1
+kind: ConfigMap                           # The reader records here which kills it has reported.
+metadata:
+  name: error-aggregator-pod-kills
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -13,6 +18,7 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [events], verbs: [list, watch]}
   - {apiGroups: [batch], resources: [jobs], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [error-aggregator-pod-kills], verbs: [get, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -55,3 +61,9 @@ spec:
               valueFrom: {secretKeyRef: {name: error-aggregator-light, key: invitation}}
             - name: AGGREGATOR_NODE_NAME  # The default is the pod's name, which changes with each new pod.
               value: pod-kills
+            - name: XDG_STATE_HOME
+              value: /state
+          volumeMounts:
+            - {name: state, mountPath: /state}
+      volumes:
+        - {name: state, emptyDir: {}}

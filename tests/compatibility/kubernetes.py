@@ -131,6 +131,7 @@ def start_reader(cluster, folder, invitation, stack):
         "AGGREGATOR_INVITATION": invitation,
         "AGGREGATOR_SOCKET": str(folder / "absent.sock"),
         "AGGREGATOR_SPOOL": str(folder / "spool"),
+        "XDG_STATE_HOME": tempfile.mkdtemp(dir=folder),  # Each pod has its own volume.
     }
     command = [sys.executable, "-m", "aggregator", "exec", "--", *make_command(folder, cluster.port)]
     log = folder / "reader.log"
@@ -245,9 +246,16 @@ def main():
             cluster.play("later", [pods.status(pods.FIRST)])
             expected |= {f"main ({name}) {pods.MEMORY}": 1 for name in ("missed", "later")}
             expect(machine, expected)
+        cluster.play("between", [pods.status(pods.FIRST)])
+        cluster.call("PATCH", "events/probe", {"count": 3})
+        expected[f"main (between) {pods.MEMORY}"] = 1
+        expected["main (stuck) was killed: it failed its liveness probe"] = 3
+        with ExitStack() as running:
+            start_reader(cluster, folder, invitation, running)
+            expect(machine, expected)
         print(machine.run("errors"))
         measure_memory(cluster, lambda: start_reader(cluster, folder, invitation, stack))
-        expect(machine, expected | {f"main (crowd) {pods.MEMORY}": TURNS * POD_COUNT // 10})
+        expect(machine, expected | {f"main (crowd) {pods.MEMORY}": (TURNS + 1) * POD_COUNT // 10})
         print("Each kill was reported once.")
 
 

@@ -33,14 +33,18 @@ def warn(text: str) -> None:
     print(text, file=sys.stderr)
 
 
-def find_cursor(name: str, identity: Sequence[str]) -> Cursor:
-    """Runs with the same `identity` share a position. `name` makes the file recognisable."""
+def find_state_directory() -> str:
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     of_unit = os.environ.get("STATE_DIRECTORY", "").partition(":")[0]
+    return of_unit or os.path.join(state, "error-aggregator")
+
+
+def find_cursor(name: str, identity: Sequence[str]) -> Cursor:
+    """Runs with the same `identity` share a position. `name` makes the file recognisable."""
     file = (
         f"follow-{_UNSAFE.sub('_', name)[:60]}-{zlib.crc32(ascii(list(identity)).encode()):08x}.cursor"
     )
-    return Cursor(os.path.join(of_unit or os.path.join(state, "error-aggregator"), file))
+    return Cursor(os.path.join(find_state_directory(), file))
 
 
 class JournalTail:

@@ -35,6 +35,7 @@ JOBS = Resource("jobs", group="batch")
 EVENTS = Resource("events", selector="reason=Killing")
 # A selector cannot accept two reasons, so these events need their own watch.
 EVICTIONS = Resource("events", selector="reason=Evicted", label="evictions")
+CONFIG_MAPS = Resource("configmaps")
 
 
 class NotInPod(Exception):
@@ -69,14 +70,18 @@ class Api:
                 "Set automountServiceAccountToken to true for this pod"
             ) from None
 
-    def get(self, resource: Resource, name: str) -> Object | None:
+    def get(self, resource: Resource, name: str, seconds: float = ANSWER_SECONDS) -> Object | None:
         try:
-            with self._open("get", resource, f"/{quote(name, safe='')}", ANSWER_SECONDS) as answer:
+            with self._open("get", resource, f"/{quote(name, safe='')}", seconds) as answer:
                 return json.load(answer)
         except Refused as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 return None
             raise
+
+    def patch(self, resource: Resource, name: str, change: Object, seconds: float) -> None:
+        with self._open("patch", resource, f"/{name}", seconds, json.dumps(change)) as answer:
+            answer.read()
 
     def list_pages(self, resource: Resource) -> Iterator[Object]:
         query = _make_query(resource, limit=PAGE_ITEMS)
@@ -105,10 +110,11 @@ class Api:
 
     @contextlib.contextmanager
     def _open(
-        self, verb: str, resource: Resource, ending: str, seconds: float
+        self, verb: str, resource: Resource, ending: str, seconds: float, patch: str | None = None
     ) -> Generator[HTTPResponse]:
         # Kubernetes replaces the token and the certificate while the pod runs.
         headers = {"Authorization": f"Bearer {_read_account('token')}", "Accept": "application/json"}
+        headers |= {"Content-Type": "application/merge-patch+json"} if patch else {}
         context = ssl.create_default_context(cafile=f"{ACCOUNT}/ca.crt")
         # The certificates of many clusters lack extensions that Python demands from version 3.13 on.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -118,7 +124,7 @@ class Api:
         connection = HTTPSConnection(self._host, self._port, timeout=seconds, context=context)
         with contextlib.closing(connection):
             path = f"{root}/namespaces/{quote(self.namespace)}/{resource.name}{ending}"
-            connection.request("GET", path, headers=headers)
+            connection.request("PATCH" if patch else "GET", path, patch, headers)
             with connection.getresponse() as answer:
                 if answer.status != HTTPStatus.OK:
                     raise Refused(answer.status, self._explain(answer, verb, resource))
@@ -127,7 +133,9 @@ class Api:
     def _explain(self, answer: HTTPResponse, verb: str, resource: Resource) -> str:
         if answer.status != HTTPStatus.FORBIDDEN:
             return f"the API server has answered {answer.status} {answer.reason}"
-        verbs = "get, list and watch" if resource == PODS else "list and watch"
+        verbs = {PODS: "get, list and watch", CONFIG_MAPS: "get and patch"}.get(
+            resource, "list and watch"
+        )
         return (
             f"this pod's service account may not {verb} {resource.full_name} in the namespace {self.namespace}. "
             f"It needs the rights {verbs}, as the Role in configs/containers/pod-kills.yaml grants them"

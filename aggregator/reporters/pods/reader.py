@@ -1,7 +1,8 @@
 """Follows the pods, Jobs and events of a namespace, and reports each new kill once.
 
 An object shows its kill again with each later change. So the reader remembers the kills of each object for as long as
-that object exists. It stores nothing on disk: the kills in its first list are remembered without a report.
+that object exists. The next reader takes over this `memory`. A reader that finds none remembers the kills in its first
+list without a report, because they may be ancient, or an earlier release may have reported them.
 
 The reader exits with 1 if it may not list pods at its start, or has not listed them after five minutes. Otherwise it
 reports what it can read, and keeps trying the rest, as it does while the API server is down.
@@ -11,6 +12,7 @@ import copy
 import os
 import threading
 import time
+import zlib
 from collections.abc import Callable, Iterable
 from http import HTTPStatus
 from http.client import HTTPException
@@ -32,6 +34,7 @@ from aggregator.reporters.pods.api import (
     Resource,
 )
 from aggregator.reporters.pods.kills import Kill, PodSummary, Program
+from aggregator.reporters.pods.memory import Counts, Memory
 from aggregator.reporters.pods.recent import RecentPods
 
 FIRST_PAUSE, LONGEST_PAUSE = 0.5, 8.0  # seconds between two requests
@@ -59,13 +62,27 @@ def follow_pods(client: Client, is_stopped: Callable[[], bool]) -> int:
     os.environ.pop(EXEC_VARIABLE, None)
     recent = RecentPods()
     reporter = _Reporter(client, api, recent)
-    watchers = {resource: _Watcher(api, resource, reporter.report, recent) for resource in _FINDERS}
+    memory = Memory(api, recent)
+    watchers = {each: _Watcher(api, each, reporter.report, recent, memory) for each in _FINDERS}
+    try:
+        return _supervise(watchers, memory, is_stopped)
+    finally:
+        # The lock is never released, so no watcher reports a kill that the next reader would report again.
+        if memory.lock.acquire(timeout=2 * FLUSH_SECONDS):
+            memory.save()
+        memory.publish(is_last=True)
+
+
+def _supervise(
+    watchers: dict[Resource, _Watcher], memory: Memory, is_stopped: Callable[[], bool]
+) -> int:
     threads = [threading.Thread(target=each.run, daemon=True) for each in watchers.values()]
     deadline = time.monotonic() + FIRST_LIST_SECONDS
     for thread in threads:
         thread.start()
     while not is_stopped():
         time.sleep(FIRST_PAUSE)
+        memory.publish()
         if not all(thread.is_alive() for thread in threads):
             warn("cannot go on without the list of pods")
             return 1
@@ -85,10 +102,12 @@ class _Watcher:
         resource: Resource,
         report: Callable[[Resource, Object, Kill], None],
         recent: RecentPods,
+        memory: Memory,
     ) -> None:
         self._api, self._resource, self._report, self._recent = api, resource, report, recent
         self._label = resource.label or resource.name
-        self._counts: dict[str, dict[str, int]] = {}  # by the id of an object, and the key of a kill
+        self._memory = memory
+        self._counts: Counts = {}
         self._version = ""
         self.has_listed = False
         self.problem = ""  # The user has been told of this problem.
@@ -121,23 +140,31 @@ class _Watcher:
         if not self._version:
             self._list()
         for change, item in self._api.watch(self._resource, self._version):
-            if change != "BOOKMARK":
-                self._take(item)
-            if change == "DELETED":
-                self._counts.pop(item["metadata"]["uid"], None)
+            with self._memory.lock:
+                if change != "BOOKMARK":
+                    self._take(item)
+                if change == "DELETED":
+                    self._counts.pop(item["metadata"]["uid"], None)
             self._version = item["metadata"]["resourceVersion"]
             self._note_success()
         self._note_success()
 
     def _list(self) -> None:
-        gone, version = set(self._counts), ""
+        memory, listed, version = self._memory, set[str](), ""
         for page in self._api.list_pages(self._resource):
             version = page["metadata"]["resourceVersion"]
+            with memory.lock:
+                memory.load()  # The server has just answered, so a refusal is not that of a starting server.
+                self._counts = memory.counts.get(self._label, self._counts)
             for item in page.get("items") or ():
-                gone.discard(item["metadata"]["uid"])
-                self._take(item)
-        for uid in gone:
-            del self._counts[uid]
+                listed.add(item["metadata"]["uid"])
+                with memory.lock:
+                    self._take(item)
+        with memory.lock:
+            for uid in self._counts.keys() - listed:
+                del self._counts[uid]
+            memory.counts[self._label] = self._counts
+            memory.save()
         if not self.has_listed:
             warn(f"following {self._label} in the namespace {self._api.namespace}")
         self._version, self.has_listed = version, True
@@ -147,25 +174,28 @@ class _Watcher:
             self._remember_pod(item)
         for kill in _FINDERS[self._resource](item):
             counts = self._counts.setdefault(item["metadata"]["uid"], {})
-            if kill.key not in counts and kill.times > 1 and kills.is_recreated(item):
-                counts[kill.key] = kill.times - 1
-            added = kill.times - counts.get(kill.key, 0)
+            key, is_reported = _hash_key(kill.key), self._label in self._memory.counts
+            if key not in counts and kill.times > 1 and kills.is_recreated(item):
+                counts[key] = kill.times - 1
+            added = kill.times - counts.get(key, 0)
             if added <= 0:
                 continue
-            if self.has_listed:
+            if is_reported:
                 self._report(self._resource, item, kill._replace(times=added))
             elif kill.key == kills.EVICTED:
                 # The previous reader may have reported the event, and the pod's status is still to come.
                 self._recent.add_eviction(_read_pod_id(item))
-            counts[kill.key] = kill.times
-            for key in list(islice(counts, max(0, len(counts) - KEPT_KILLS))):
-                del counts[key]
+            counts[key] = kill.times
+            for oldest in list(islice(counts, max(0, len(counts) - KEPT_KILLS))):
+                del counts[oldest]
+            if is_reported:
+                self._memory.save()
 
     def _remember_pod(self, pod: Object) -> None:
         self._recent.remember(pod)
         # The reason `DeadlineExceeded` may later replace `Evicted`, and the status then looks like a real kill.
         if "activeDeadlineSeconds" in kills.read_object(pod, "spec") and kills.has_finished_in_time(pod):
-            self._counts.setdefault(pod["metadata"]["uid"], {})[kills.DEADLINE] = 1
+            self._counts.setdefault(pod["metadata"]["uid"], {})[_hash_key(kills.DEADLINE)] = 1
 
     def _warn(self, problem: str) -> None:
         if problem != self.problem:
@@ -178,6 +208,11 @@ class _Watcher:
         self.problem = ""
 
 
+def _hash_key(key: str) -> str:
+    """A key may contain the long id of a container, and a ConfigMap is small."""
+    return f"{zlib.crc32(key.encode()):x}"
+
+
 def _read_pod_id(item: Object) -> str:
     """`item` is a pod, or an event about a pod."""
     about = item.get("involvedObject") or item["metadata"]
@@ -185,9 +220,10 @@ def _read_pod_id(item: Object) -> str:
 
 
 class _Reporter:
+    """Each report changes the client's settings, so the caller holds the lock of the memory."""
+
     def __init__(self, client: Client, api: Api, recent: RecentPods) -> None:
         self._client, self._api, self._recent = client, api, recent
-        self._lock = threading.Lock()  # Each report has its own settings.
 
     def report(self, resource: Resource, item: Object, kill: Kill) -> None:
         name = item["metadata"]["name"]
@@ -227,24 +263,23 @@ class _Reporter:
     def _send(self, program: Program, kill: Kill, tags: dict[str, str], host: str) -> None:
         client, service = self._client, program.service
         subject = service if program.container in ("", service) else f"{program.container} ({service})"
-        with self._lock:
-            settings = copy.copy(client.settings)
-            settings.release, settings.environment = program.release, program.environment
-            client.configure(settings)
-            client.report(
-                kill.reason,
-                f"{subject} {kill.ending}",
-                kill.times,
-                service=service,
-                severity=kill.severity,
-                context={"tags": tags},
-                logs=[kill.detail] if kill.detail and settings.log_lines else (),
-                # The kills of different pods stay separate occurrences.
-                place=(*tags.values(), kill.key),
-                ended=True,
-                is_foreign=True,
-                is_from_elsewhere=True,
-                other_host=host,
-            )
-            # The server holds further changes, so no queue grows here.
-            client.worker.flush(FLUSH_SECONDS)
+        settings = copy.copy(client.settings)
+        settings.release, settings.environment = program.release, program.environment
+        client.configure(settings)
+        client.report(
+            kill.reason,
+            f"{subject} {kill.ending}",
+            kill.times,
+            service=service,
+            severity=kill.severity,
+            context={"tags": tags},
+            logs=[kill.detail] if kill.detail and settings.log_lines else (),
+            # The kills of different pods stay separate occurrences.
+            place=(*tags.values(), kill.key),
+            ended=True,
+            is_foreign=True,
+            is_from_elsewhere=True,
+            other_host=host,
+        )
+        # The server holds further changes, so no queue grows here.
+        client.worker.flush(FLUSH_SECONDS)

@@ -33,6 +33,10 @@ class RecentPods:
         with self._lock:
             return self._summaries.get(uid)
 
+    def list_evictions(self) -> list[str]:
+        with self._lock:
+            return list(self._evicted)
+
     def add_eviction(self, uid: str) -> bool:
         """Return whether the eviction is new. Kubernetes never starts an evicted pod again."""
         with self._lock:

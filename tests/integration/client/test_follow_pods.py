@@ -4,6 +4,8 @@ import datetime
 import ipaddress
 import itertools
 import json
+import os
+import shutil
 import ssl
 import subprocess
 import sys
@@ -18,7 +20,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from aggregator.reporters.pods import api, reader, recent
+from aggregator.reporters.pods import api, memory, reader, recent
 from aggregator.reporters.pods.api import EVENTS, EVICTIONS, PODS
 from tests import forked
 from tests.integration.client.pod_reader import make_account, make_command
@@ -82,6 +84,8 @@ class Handler(BaseHTTPRequestHandler):
         if query.get("fieldSelector") == ["reason=Evicted"]:
             name = "evictions"
         script = self.server.scripts.get(f"{kind} {name}")
+        if name.startswith("configmaps/"):
+            script = [[{"data": self.server.scripts.get("config map")}]]
         if not script or self.headers["Authorization"] != "Bearer secret":
             self.server.has_ended.wait()
             return
@@ -90,6 +94,12 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         for line in () if isinstance(answer, int) else answer:
             self.wfile.write(f"{json.dumps(line)}\n".encode())
+
+    def do_PATCH(self):
+        change = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.server.scripts["config map"] = change["data"]
+        self.send_response(200)
+        self.end_headers()
 
     def log_message(self, *_):
         pass
@@ -104,7 +114,10 @@ def start_reader(tmp_path):
         stack.callback(server.has_ended.set)
         command = make_command(tmp_path, server.server_port)
         process = subprocess.Popen(
-            command, env=environment(tmp_path, **variables), stderr=subprocess.PIPE, text=True
+            command,
+            env=environment(tmp_path, XDG_STATE_HOME=str(tmp_path), **variables),
+            stderr=subprocess.PIPE,
+            text=True,
         )
         stack.enter_context(process)
         stack.callback(process.kill)
@@ -178,6 +191,11 @@ def test_reader_reports_each_new_kill_once_with_its_pod(tmp_path, start_reader):
     tags = [each["context"]["tags"] for each in node.records if each["service"] == "mill"]
     assert {(each["machine"], each["memory_limit"]) for each in tags} == {("gpu-7", "2Gi")}
     assert "sourdough" not in str(node.records)
+    assert json.loads(scripts["config map"]["kills"])["counts"]["pods"].keys() == {
+        "mill-a",
+        "mill-b",
+        "old",
+    }
 
 
 @pytest.mark.long
@@ -210,8 +228,14 @@ def test_command_says_that_it_needs_a_pod_and_no_further_option(tmp_path):
     assert "--pods takes no --dry-run" in forked.run([*command, "--dry-run"], env=variables).stderr
 
 
+@pytest.fixture(autouse=True)
+def _state_directory(tmp_path, monkeypatch):
+    monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path / "state"))
+
+
 class ScriptedApi:
     namespace = "work"
+    config_map = None
 
     def __init__(self, *changes):
         self.changes = changes
@@ -222,12 +246,23 @@ class ScriptedApi:
     def watch(self, *_):
         return self.changes
 
+    def get(self, *_):
+        return self.config_map
+
+    def patch(self, _resource, _name, change, _seconds):
+        self.config_map = change
+
+
+def forget_file():
+    """A new pod has an empty volume."""
+    shutil.rmtree(os.environ["STATE_DIRECTORY"], ignore_errors=True)
+
 
 def follow(resource, *changes):
     """Return the watcher, and the count of each report."""
-    counts = []
+    counts, server, known = [], ScriptedApi(*changes), recent.RecentPods()
     watcher = reader._Watcher(
-        ScriptedApi(*changes), resource, lambda *each: counts.append(each[2].times), recent.RecentPods()
+        server, resource, lambda *each: counts.append(each[2].times), known, memory.Memory(server, known)
     )
     watcher.follow()
     return watcher, counts
@@ -254,15 +289,18 @@ def test_event_that_has_expired_does_not_count_its_old_repetitions_again():
     assert follow(EVENTS, ("ADDED", probe(3)), ("DELETED", probe(3)), ("ADDED", recreated))[1] == [3, 1]
 
 
-def read_in_order(changes, listed=(), stored_pod=None):
+def read_in_order(changes, listed=(), stored_pod=None, is_restart=False):
     """Return the service of each report. `listed` is in the first lists, and `get` returns `stored_pod`."""
     services, known = [], recent.RecentPods()
+    if not is_restart:
+        forget_file()
     server = ScriptedApi()
-    server.get = lambda *_: stored_pod
+    server.get = lambda resource, *_: stored_pod if resource == PODS else None
+    shared = memory.Memory(server, known)
     reporter = reader._Reporter(None, server, known)
     reporter._send = lambda program, *_: services.append(program.service)
     watchers = {
-        each: reader._Watcher(server, each, reporter.report, known) for each in (PODS, EVICTIONS)
+        each: reader._Watcher(server, each, reporter.report, known, shared) for each in (PODS, EVICTIONS)
     }
 
     def resource_of(item):
@@ -294,6 +332,66 @@ def test_eviction_counts_once_in_every_order_and_even_if_its_pod_is_deleted():
 
 def test_restarted_reader_does_not_count_the_other_half_of_an_eviction():
     assert read_in_order([CLEAN], [RUNNING, EVENT]) == read_in_order([EVENT], [CLEAN]) == []
+
+
+def test_eviction_during_a_restart_counts_once():
+    assert read_in_order([], [RUNNING]) == []
+    assert read_in_order([], [CLEAN, EVENT], is_restart=True) == ["mill"]
+    assert read_in_order([REPEATED], [FAILED, EVENT], is_restart=True) == []
+    assert read_in_order([EVENT], [RUNNING]) == ["mill"]
+    assert read_in_order([], [CLEAN], is_restart=True) == []  # The event has expired.
+
+
+def run_reader(server, resource, *listed):
+    """Return the name and the count of each report."""
+    reports, known = [], recent.RecentPods()
+    shared = memory.Memory(server, known)
+    server.list_pages = lambda _: [page(*listed)]
+
+    def report(_, item, kill):
+        reports.append((item["metadata"]["name"], kill.times))
+
+    reader._Watcher(server, resource, report, known, shared).follow()
+    shared.publish()
+    return reports
+
+
+@pytest.mark.parametrize("survivor", ["file", "config map"])
+def test_restarted_reader_reports_only_the_kills_that_it_has_missed(survivor):
+    server, again = ScriptedApi(), killed("old", pods.ended(137, "OOMKilled", 9))
+    for resource, listed, expected in (
+        (PODS, [killed("old")], []),
+        (PODS, [killed("old"), killed("new")], [("new", 1)]),
+        (PODS, [again, killed("new")], [("old", 1)]),
+        (PODS, [again, killed("new")], []),
+        (EVENTS, [probe(3)], []),
+        (EVENTS, [probe(5)], [("event", 2)]),
+    ):
+        assert run_reader(server, resource, *listed) == expected
+        if survivor == "file":
+            server.config_map = None
+        else:
+            forget_file()
+
+
+def test_reader_without_rights_for_its_config_map_warns_and_uses_its_file(capfd):
+    def refuse(*_):
+        raise api.Refused(403, "no right")
+
+    server = ScriptedApi()
+    server.get = server.patch = refuse
+    assert run_reader(server, PODS, killed("old")) == []
+    assert run_reader(server, PODS, killed("old"), killed("new")) == [("new", 1)]
+    assert "at a restart: no right" in capfd.readouterr().err
+
+
+def test_record_that_outgrows_the_config_map_repeats_no_kill(monkeypatch):
+    server = ScriptedApi()
+    run_reader(server, PODS)
+    monkeypatch.setattr(memory, "MAX_CHARS", 10)
+    assert run_reader(server, PODS, killed("new")) == [("new", 1)]
+    forget_file()
+    assert run_reader(server, PODS, killed("new")) == []
 
 
 def test_event_about_a_pod_that_never_ran_is_no_kill():

@@ -66,14 +66,17 @@ def confine(monkeypatch, port):
 
 
 @contextmanager
-def mail_server():
-    """Yields its port, and the list of the messages that it got."""
+def mail_server(refusals=None):
+    """Yields its port, and the list of the messages that it got. `refusals` has replies by recipient."""
     messages = []
 
     class Session(socketserver.StreamRequestHandler):
         def handle(self):
             self.wfile.write(b"220 mock\r\n")
             for line in self.rfile:
+                if refusal := (refusals or {}).get(line.partition(b":")[2].strip()):
+                    self.wfile.write(refusal + b"\r\n")
+                    continue
                 if line.upper().startswith(b"DATA"):
                     self.wfile.write(b"354 go on\r\n")
                     data = b"".join(iter(lambda: self.rfile.readline() or b".\r\n", b".\r\n"))

@@ -12,6 +12,7 @@ from tests.fleet.filing_node import BY_HAND
 from tests.fleet.fleet import PATIENCE, SETTINGS, all_of, fleet, name, until
 from tests.fleet.founding import Founded
 from tests.fleet.shop import Shop, eventually
+from tests.integration.hook import SECRET, hook
 from tests.integration.standin import Hub
 from tests.sender import error
 
@@ -60,6 +61,27 @@ def test_node_notifies_of_news_and_repeats_nothing_after_a_kill(
     assert node.cli("notify", "--test")["last"] == [{"target": "command", "trouble": ""}]
     assert sorted(kinds()) == ["breaker", "filed", "first", "first", "first", "test"]
     assert "TOKEN" not in environment.read_text()
+
+
+@pytest.mark.long
+def test_notification_waits_for_its_chat_through_a_kill(start: Start) -> None:
+    with hook() as chat:
+        chat.answer(502)
+        node = start(BY_HAND, environment={"AGGREGATOR_NOTIFY_CHAT": chat.url.replace("http", "json")})
+        node.report(error(1))
+        eventually(lambda: node.cli("status")["notifications"], "the event waits", shown=node.story)
+        status = node.cli("status")
+        [row] = status["notifications"]
+        assert (row["target"], row["waiting"], row["given_up"]) == ("chat", 1, 0)
+        assert "notifications have not reached the chat: 1 waiting" in str(status["warnings"])
+        node.kill()
+        chat.answer(200)
+        refused = len(chat.got)
+        node.start()
+        eventually(lambda: chat.got[refused:], "the chat gets the event", shown=node.story)
+        eventually(lambda: not node.cli("status")["notifications"], "nothing waits", shown=node.story)
+    assert ["New error" in note["message"] for _, note in chat.got[refused:]] == [True]
+    assert SECRET not in f"{status} {node.story()}"
 
 
 @pytest.mark.long

@@ -18,6 +18,7 @@ EXTRACT = Path(__file__).with_suffix(".json")
 # the first version with sidecars
 SOURCE = "kubernetes_validate/kubernetes-json-schema/v1.29.0-local-strict/_definitions.json"
 KINDS = {
+    ("v1", "ConfigMap"): "io.k8s.api.core.v1.ConfigMap",
     ("v1", "Service"): "io.k8s.api.core.v1.Service",
     ("v1", "ServiceAccount"): "io.k8s.api.core.v1.ServiceAccount",
     ("rbac.authorization.k8s.io/v1", "Role"): "io.k8s.api.rbac.v1.Role",

@@ -17,7 +17,7 @@ from node.config.chats import key_of
 from node.config.values import Secret
 from node.notify import targets
 from node.notify.retry import retrying
-from node.notify.targets import Temporary
+from node.notify.targets import SendFailure
 
 SHARE = 0.8  # of a service's limit that the text may fill; Apprise adds the subject and escapes
 MARKDOWN_IN_TEXT = ("Discord", "Mattermost")  # they render Markdown in what Apprise calls plain text
@@ -55,35 +55,25 @@ def find_mistake(addresses: Secret, name: str = "") -> str:
     return ""
 
 
-async def send(addresses: Secret, note: Notification, seconds: float, name: str = "") -> str:
-    """Send to all addresses at once. Returns why some failed, or nothing. `name`: of the chat."""
-    troubles: list[str] = []
-
-    async def collect(address: str) -> None:
-        troubles.append(await send_one(addresses, address, note, seconds, name))
-
-    async with trio.open_nursery() as nursery:
-        for address in addresses.reveal().split():
-            nursery.start_soon(collect, address)
-    return "; ".join(sorted(filter(None, troubles)))
-
-
-async def send_one(
-    addresses: Secret, address: str, note: Notification, seconds: float, name: str, parts: int = 0
-) -> str:
-    """Send to one of the addresses, which has already accepted the first `parts` of the notification."""
+async def send(
+    addresses: Secret, note: Notification, seconds: float, index: int = 0, name: str = "", parts: int = 0
+) -> SendFailure | None:
+    """Send to the address at `index` of the chat `name`, which has already accepted the first `parts`."""
+    address = addresses.reveal().split()[index]
     service = await trio.to_thread.run_sync(_open, address, abandon_on_cancel=True)
-    if service is None:
-        return Temporary(_explain(addresses.reveal().split().index(address) + 1, name))
+    if service is None:  # The events wait until the user corrects the address.
+        return SendFailure(_explain(index + 1, name), is_temporary=True)
     return await _send_to(service, note, seconds, parts)
 
 
-async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: float, parts: int) -> str:
+async def _send_to(
+    service: apprise.NotifyBase, note: Notification, seconds: float, parts: int
+) -> SendFailure | None:
     name = str(service.service_name)
     if name in PAGERS:
         note = replace(note, events=[each for each in note.events if each.kind != DIGEST])
         if not note.events:
-            return ""
+            return None
     service.socket_connect_timeout = service.socket_read_timeout = (
         seconds  # so that the thread ends, too
     )
@@ -106,12 +96,8 @@ async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: flo
         statuses: list[int] = []
         # Apprise pauses between two messages
         if trouble := await _post(partial(post, text), seconds, service.request_rate_per_sec, statuses):
-            if not _may_repeat(service, statuses):
-                return f"{name} {trouble}"
-            temporary = Temporary(f"{name} {trouble}")
-            temporary.parts = number
-            return temporary
-    return ""
+            return SendFailure(f"{name} {trouble}", _may_repeat(service, statuses), parts=number)
+    return None
 
 
 def _may_repeat(service: apprise.NotifyBase, statuses: list[int]) -> bool:
@@ -120,7 +106,8 @@ def _may_repeat(service: apprise.NotifyBase, statuses: list[int]) -> bool:
         return not statuses or targets.is_temporary(statuses[-1])
     if not statuses:  # Other protocols than HTTP and SMTP do not show who has got the message.
         return str(service.service_name) == "E-Mail"
-    return min(statuses) >= 300 and any(map(targets.is_temporary, statuses))
+    is_any_accepted = min(statuses) < 300
+    return not is_any_accepted and any(map(targets.is_temporary, statuses))
 
 
 async def _post(post: Callable[[], bool], seconds: float, spare: float, statuses: list[int]) -> str:

@@ -50,7 +50,7 @@ def mock(monkeypatch):
 async def deliver(mock, service, note):
     address, shown = SERVICES[service]
     assert (
-        await send(ChatAddresses(address.format(mock=urlsplit(mock.url).netloc)), note, PATIENCE) == ""
+        await send(ChatAddresses(address.format(mock=urlsplit(mock.url).netloc)), note, PATIENCE) is None
     )
     return [shown(got) for _, got in mock.got]
 
@@ -94,7 +94,7 @@ async def test_many_events_fit_the_limit_of_the_service_with_whole_links(mock):
 async def test_mail_names_the_error_in_its_subject():
     with mail_server() as (port, messages):
         address = ChatAddresses(f"mailto://127.0.0.1:{port}?from=node@example.org&to=ops@example.org")
-        assert await send(address, issue_created("KeyError: x\r\nBcc: all"), PATIENCE) == ""
+        assert await send(address, issue_created("KeyError: x\r\nBcc: all"), PATIENCE) is None
     [mail] = messages
     assert mail["subject"] == "[shop] An issue was created: KeyError: x Bcc: all"
     assert (mail["to"], mail["bcc"]) == ("ops@example.org", None)
@@ -104,12 +104,11 @@ async def test_mail_names_the_error_in_its_subject():
 async def test_failures_name_the_service_but_not_its_address(mock, caplog):
     caplog.set_level(logging.DEBUG)
     mock.answer(403)
-    trouble = await send(
-        ChatAddresses(f"nothing://{SECRET} {SERVICES['discord'][0]}"), issue_created(), PATIENCE
-    )
-    assert "Discord did not accept" in trouble
-    assert "address 1 of notify.chat" in trouble
-    assert SECRET not in trouble + caplog.text
+    addresses = ChatAddresses(f"nothing://{SECRET} {SERVICES['discord'][0]}")
+    unknown, refused = [await send(addresses, issue_created(), PATIENCE, index) for index in (0, 1)]
+    assert "Discord did not accept" in refused.reason
+    assert "address 1 of notify.chat" in unknown.reason
+    assert SECRET not in unknown.reason + refused.reason + caplog.text
 
 
 @pytest.mark.usefixtures("mock")
@@ -161,10 +160,11 @@ async def test_pager_gets_no_digest_but_the_events_beside_it(monkeypatch, addres
     texts = []
     monkeypatch.setattr("apprise.Apprise.notify", lambda _, text, *__, **___: texts.append(text) or True)
     note, digest = issue_created(), Event(kind=DIGEST, at="", text="Weekly digest.")
-    assert await send(ChatAddresses(address), replace(note, events=[digest]), PATIENCE) == ""
+    assert await send(ChatAddresses(address), replace(note, events=[digest]), PATIENCE) is None
     assert len(texts) == gets_digest
     assert (
-        await send(ChatAddresses(address), replace(note, events=[digest, *note.events]), PATIENCE) == ""
+        await send(ChatAddresses(address), replace(note, events=[digest, *note.events]), PATIENCE)
+        is None
     )
     assert ("KeyError" in texts[-1], "Weekly" in texts[-1]) == (True, gets_digest)
 

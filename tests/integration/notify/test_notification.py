@@ -133,7 +133,8 @@ def there(monkeypatch: pytest.MonkeyPatch) -> Generator[Hook]:
 
 
 async def send(there: Hook) -> str:
-    return await post(Secret(there.url), msgspec.json.encode(SPOKEN))
+    failure = await post(Secret(there.url), msgspec.json.encode(SPOKEN))
+    return failure.reason if failure else ""
 
 
 @pytest.mark.long
@@ -182,9 +183,9 @@ async def test_a_webhook_that_never_answers_is_given_up(
 async def test_error_messages_do_not_contain_the_address_of_a_webhook(there: Hook) -> None:
     wrong = f"http://[::1/{SECRET}", f"ftp://x/{SECRET}", f"https://hooks..example.org/{SECRET}"
     for address in (f"http://127.0.0.1:1/{SECRET}", *wrong):
-        reason = await post(Secret(address), b"{}")
-        assert reason
-        assert SECRET not in reason
+        failure = await post(Secret(address), b"{}")
+        assert failure
+        assert SECRET not in failure.reason
 
 
 @pytest.mark.parametrize(

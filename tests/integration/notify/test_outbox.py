@@ -17,7 +17,7 @@ from node.config.values import ChatAddresses
 from node.notify import chat, outbox, targets
 from node.notify.courier import Letter, Letters
 from node.notify.outbox import Lane, Outbox, Queued
-from node.notify.targets import Temporary
+from node.notify.targets import SendFailure
 from tests.integration.chats import LINK, address_of, confine, issue_created, mail_server, text_in
 from tests.integration.hook import SECRET, hook
 from tests.integration.kit import NOW, PATIENCE
@@ -201,7 +201,7 @@ async def test_event_waits_for_the_only_machine_with_a_chat(tmp_path, monkeypatc
 
     async def bring(peer, batch, *_):
         handed.extend((peer, each.event.text) for each in batch.letters if online)
-        return "" if online else Temporary("bob is offline")
+        return None if online else SendFailure("bob is offline", is_temporary=True)
 
     async with machine(tmp_path) as made:
         monkeypatch.setattr(made.notifier._courier, "directory", directory)
@@ -268,10 +268,8 @@ async def test_parts_that_a_chat_has_accepted_are_not_repeated(there, tmp_path, 
 )
 async def test_chat_is_retried_only_if_no_recipient_has_the_message(there, topics, answers, is_retried):
     there.answer(*answers)
-    trouble = await chat.send_one(
-        ChatAddresses(""), address_of(there, topics), issue_created(), PATIENCE, ""
-    )
-    assert (bool(trouble), isinstance(trouble, Temporary)) == (True, is_retried)
+    failure = await chat.send(ChatAddresses(address_of(there, topics)), issue_created(), PATIENCE)
+    assert failure.is_temporary == is_retried
 
 
 @pytest.mark.parametrize(
@@ -287,5 +285,5 @@ async def test_mail_is_retried_only_if_no_recipient_has_it(monkeypatch, replies,
     with mail_server(refusals) as (port, _):
         confine(monkeypatch, port)
         address = f"mailto://127.0.0.1:{port}?from=node@example.org&to=a@example.org,b@example.org"
-        trouble = await chat.send_one(ChatAddresses(""), address, issue_created(), PATIENCE, "")
-    assert (bool(trouble), isinstance(trouble, Temporary)) == (True, is_retried)
+        failure = await chat.send(ChatAddresses(address), issue_created(), PATIENCE)
+    assert failure.is_temporary == is_retried

@@ -1,6 +1,6 @@
 """The events that wait for one destination. If it is full, new errors give way to all other events."""
 
-from collections import Counter
+import msgspec
 
 from aggregator.notify.events import FIRST
 
@@ -9,17 +9,16 @@ ROOM = 50  # events in one notification
 ROOM_OF_USER = 20
 
 
-class Batch[T]:
-    def __init__(self) -> None:
-        self.items: list[T] = []
-        self.omitted = 0  # events that found no room
-        self._kinds: list[str] = []  # of the items
-        self._places = Counter[int]()  # new errors by user
+class Batch[T](msgspec.Struct):
+    items: list[T] = []
+    omitted: int = 0  # events that found no room
+    _kinds: list[str] = []  # of the items
+    _places: dict[int, int] = {}  # new errors by user
 
     def put(self, item: T, kind: str, user: int | None) -> bool:
         """Returns False if this event or another one was left out. `user`: who reported a new error."""
         if user is not None:
-            self._places[user] += 1
+            self._places[user] = self._places.get(user, 0) + 1
             if self._places[user] > ROOM_OF_USER:
                 self.omitted += 1
                 return False

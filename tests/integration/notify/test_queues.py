@@ -2,21 +2,21 @@
 
 from urllib.parse import urlsplit
 
+import msgspec
 import pytest
 import trio
 
 from aggregator.base.times import DAY
 from aggregator.notify import Event
-from aggregator.notify.batch import Batch
 from aggregator.notify.events import DIGEST, EventLine
+from aggregator.notify.queue import Endpoint, EventQueue, Letter, Queued
 from aggregator.notify.routing import Directory
 from aggregator.state import kinds
 from aggregator.state.erasures import milliseconds, scope_of_error
 from node.config import load
 from node.config.values import ChatAddresses
-from node.notify import chat, outbox, targets
-from node.notify.courier import Letter, Letters
-from node.notify.outbox import Lane, Outbox, Queued
+from node.notify import chat, queue_file, targets
+from node.notify.courier import Letters
 from node.notify.targets import SendFailure
 from tests.integration.chats import LINK, address_of, confine, issue_created, mail_server, text_in
 from tests.integration.hook import SECRET, hook
@@ -58,7 +58,11 @@ async def come_back(server, made):
 
 
 def list_stored(tmp_path):
-    return outbox.read_file(tmp_path / "state" / outbox.NAME).outboxes
+    try:
+        data = (tmp_path / "state" / queue_file.NAME).read_bytes()
+    except FileNotFoundError:
+        return []
+    return msgspec.msgpack.decode(data, type=queue_file.Stored).queues
 
 
 def change_settings(made, **changes):
@@ -77,10 +81,10 @@ async def test_absent_address_gets_its_events_after_a_kill_and_the_other_gets_no
         await until(lambda: made.notifier.count_delayed() and len(list_stored(tmp_path)) == 1)
         assert made.notifier.count_delayed()["chat"][0] == 2
         assert "did not accept" in made.notifier.last["chat"]
-        stored = (tmp_path / "state" / outbox.NAME).read_bytes()
+        stored = (tmp_path / "state" / queue_file.NAME).read_bytes()
     assert SECRET.encode() not in stored
     (tmp_path / "killed" / "state").mkdir(0o700, parents=True)
-    (tmp_path / "killed" / "state" / outbox.NAME).write_bytes(stored)
+    (tmp_path / "killed" / "state" / queue_file.NAME).write_bytes(stored)
     away.answer(200)
     async with machine(tmp_path / "killed", chat=addresses) as made:
         await until(lambda: made.sent and not list_stored(tmp_path / "killed"))
@@ -115,6 +119,24 @@ async def test_event_is_given_up_after_a_day_and_a_restart_remembers_that(away, 
         assert made.notifier.given_up == {}
 
 
+async def test_event_for_two_targets_counts_once_after_a_restart(away, tmp_path):
+    async with machine(tmp_path, away.url, chat=address_of(away, "a")) as made:
+        made.notifier.on_event(event("for both"))
+        await until(lambda: len(made.notifier.count_delayed()) == 2)
+    async with machine(tmp_path, away.url, chat=address_of(away, "a")) as made:
+        assert len(made.notifier.waiting) == 1
+
+
+async def test_retry_does_not_write_the_file_again(away, tmp_path, monkeypatch):
+    writes = []
+    async with machine(tmp_path, away.url) as made:
+        made.notifier.on_event(event("waits"))
+        await until(lambda: len(away.got) >= 2)
+        monkeypatch.setattr(queue_file, "write_key", lambda *given: writes.append(given))
+        await until(lambda: len(away.got) >= 5)
+    assert (writes, len(list_stored(tmp_path))) == ([], 1)
+
+
 async def test_permanent_refusal_and_failed_command_are_given_up_at_once(away, tmp_path):
     away.answer(404)
     async with machine(tmp_path, away.url, chat=address_of(away, "a"), command="/bin/false") as made:
@@ -129,14 +151,16 @@ async def test_command_that_was_running_does_not_run_again(tmp_path):
         made.notifier.on_event(event("running"))
         await until(started.exists)
         made.notifier.on_event(event("waiting"))
-    [box] = list_stored(tmp_path)
-    assert [each.letter.event.text for each in box.message + box.backlog] == ["waiting"]
+    got = tmp_path / "got"
+    async with machine(tmp_path, command=f"/bin/sh,-c,cat >> {got}") as made:
+        await until(lambda: made.sent and not list_stored(tmp_path))
+    assert msgspec.json.decode(got.read_bytes())["text"] == "waiting"
 
 
 @pytest.mark.parametrize("is_directory", [False, True])
 async def test_damaged_or_unwritable_file_stops_no_notification(away, tmp_path, is_directory):
     (tmp_path / "state").mkdir(0o700)
-    path = tmp_path / "state" / outbox.NAME
+    path = tmp_path / "state" / queue_file.NAME
     path.mkdir() if is_directory else path.write_bytes(b"\xc1")
     async with machine(tmp_path, away.url) as made:
         made.notifier.on_event(event("anyway"))
@@ -185,7 +209,7 @@ async def test_erase_removes_titles_from_waiting_events(away, tmp_path):
         )
         shared.put_decision(shared.decide(*order, ALICE.peer))
         await made.notifier.erase()
-        assert b"carla" not in (tmp_path / "state" / outbox.NAME).read_bytes()
+        assert b"carla" not in (tmp_path / "state" / queue_file.NAME).read_bytes()
         await until(lambda: "carla" not in str(away.got[-1]))
         await come_back(away, made)
     assert away.got[-1][1]["text"] == "new error: (erased)\nnew error: KeyError: other\nDigest"
@@ -231,16 +255,17 @@ async def test_events_of_another_machine_are_stored_before_the_answer_and_taken_
 def test_backlog_arrives_in_few_messages_and_begins_with_critical_errors(
     destination, count, sizes, omitted
 ):
-    box = Outbox(Lane(destination, ""))
+    queue = EventQueue(Endpoint(destination, ""))
     for number in range(count):
-        fresh, severity = Batch(), "critical" if number == count - 1 else "high"
-        fresh.put(Queued(Letter(event(str(number), severity=severity)), number), "first", 0)
-        box.fill_message(fresh)
+        severity = "critical" if number == count - 1 else "high"
+        queue.fresh.put(Queued(Letter(event(str(number), severity=severity)), number, b""), "first", 0)
+        queue.fill_message()
+        queue.postpone("status 502", parts=0)
     messages = []
-    while box:
-        messages.append(box.take_message())
-        box.fill_message(Batch())
-    assert (list(map(len, messages)), box.omitted) == (sizes, omitted)
+    while queue:
+        queue.fill_message()
+        messages.append(queue.take_message())
+    assert (list(map(len, messages)), queue.omitted) == (sizes, omitted)
     assert [each.letter.event.text for each in messages[0][:2]] == [str(count - 1), "0"]
 
 

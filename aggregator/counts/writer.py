@@ -54,9 +54,8 @@ OVERFLOW = "o1-"  # begins the name of the tally for errors without room
 OVERFLOW_NAME = OVERFLOW + "0" * 32
 
 Memory = Mapping[tuple[str, int], int]
-Lane = (
-    str | None
-)  # Late occurrences are told apart by their release. All other occurrences have the lane None.
+# Late occurrences are told apart by their release. All other occurrences have the lane None.
+Lane = str | None
 
 
 class PageWriter:

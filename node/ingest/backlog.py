@@ -104,9 +104,8 @@ class Backlog:
         sessions = await self._batcher.sessions.open([(each.session, each.user) for each, _ in left])
         async with trio.open_nursery() as self._nursery:
             for (saved, path), session in zip(left, sessions, strict=True):
-                self._batcher.sessions.leave(
-                    session
-                )  # No client continues it, so only this object changes.
+                # No client continues the session, so only this object changes it.
+                self._batcher.sessions.leave(session)
                 request = ReplayedRequest(saved.user, saved.encoding, saved.body)
                 size = max(len(saved.body), LEAST_BYTES)
                 self._append(

@@ -14,7 +14,6 @@ import time
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from sqlite3 import Connection
 
 import structlog
 import trio
@@ -50,7 +49,7 @@ from node.private_node.adoption import adopt_reports
 from node.private_node.undelivered import list_check_ins, list_records
 from node.roles.common import Running
 from node.roles.light import run_role
-from node.store import open_store
+from node.store import Store, open_store
 from node.store.delivery import count_undelivered
 from node.store.store import find_sessions
 
@@ -61,9 +60,8 @@ FIRST_PAUSE = (
     1.0  # This is the pause after the first failed join, and after each once the job has ended.
 )
 LAST_CALL_SECONDS = 2.0  # With less time left, errors are safer in the spool than in a node that joins.
-ADOPT_SECONDS = (
-    2.0  # A job without errors waits this long for a join, if earlier jobs have left reports.
-)
+# A job without errors waits this long for a join, if earlier jobs have left reports.
+ADOPT_SECONDS = 2.0
 WARN_SECONDS = 1.5  # The node warns if a join still fails after this time.
 POLL_SECONDS = 0.01
 
@@ -211,19 +209,15 @@ class _Node:
                         await trio.sleep(POLL_SECONDS)
             if node:
                 leftovers.reason = node.explain_undelivered()
-                store.read_nowait(
-                    partial(self._keep_undelivered, node, settings.config.node.machine_name)
-                )
+                self._keep_undelivered(store, node, settings.config.node.machine_name)
                 self._note_unstored(node)
 
-    def _keep_undelivered(self, node: Running, machine: str, db: Connection) -> None:
-        leftovers, check_ins = self._leftovers, list_check_ins(db)
-        leftovers.counted = find_sessions(db, leftovers.list_sessions())
-        leftovers.lost[ERROR], leftovers.lost[CHECK_IN] = (
-            count_undelivered(db, node.peer),
-            len(check_ins),
-        )
-        leftovers.keep(list_records(db, node, machine, self._clock.now()), check_ins)
+    def _keep_undelivered(self, store: Store, node: Running, machine: str) -> None:
+        leftovers, check_ins = self._leftovers, list_check_ins(store)
+        leftovers.counted = store.read_nowait(partial(find_sessions, ids=leftovers.list_sessions()))
+        leftovers.lost[ERROR] = store.read_nowait(partial(count_undelivered, peer=node.peer))
+        leftovers.lost[CHECK_IN] = len(check_ins)
+        leftovers.keep(list_records(store, node, machine, self._clock.now()), check_ins)
 
     def _note_unstored(self, node: Running) -> None:
         leftovers = self._leftovers

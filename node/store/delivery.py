@@ -12,12 +12,13 @@ from aggregator.base.text import UNREADABLE
 from aggregator.cluster.light.contacts import Contacts
 from aggregator.cluster.light.delivery import Deliveries
 from aggregator.cluster.light.excerpt import Excerpt
+from aggregator.cluster.light.remainder import split_page
 from aggregator.counts.page import BadPage, read_body
-from aggregator.counts.tally import Key
+from aggregator.counts.tally import Key, Seen
 from aggregator.state.check_ins import CheckIn
 from node.store.count_tables import read_pages
 from node.store.database import StoreError, open_unchanged
-from node.store.store import Store, put_value
+from node.store.store import Store, find_sample, put_value
 
 log = structlog.get_logger("light")
 
@@ -90,6 +91,22 @@ async def save_sender_state(store: Store, state: SenderState) -> None:
 def count_undelivered(db: Connection, peer: str) -> int:
     """Occurrences of this light node that no full node has."""
     return read_sender_state(db, peer).deliveries.count_waiting()
+
+
+def read_remainder(db: Connection, peer: str, now: float) -> list[Seen]:
+    """The undelivered occurrences of this light node that it has never offered to a full node."""
+    pages, remainder = read_sender_state(db, peer).deliveries.pages, list[Seen]()
+    for page in read_pages(db):
+        if (progress := pages.get(page.key)) and progress.has_remainder:
+            with contextlib.suppress(BadPage):
+                remainder += split_page(read_body(page.body), progress.offered, now)[1]
+    return remainder
+
+
+def read_samples_of(db: Connection, peer: str, seen: Seen) -> list[bytes]:
+    """The samples that these occurrences name, and the newest sample that `peer` kept of their error."""
+    newest = find_newest_samples(db, peer, [(seen.signature, seen.service, seen.user)])
+    return list(filter(None, (find_sample(db, name) for name in (*seen.samples, *newest.values()))))
 
 
 def read_addresses(database: Path, peer: str) -> list[str]:

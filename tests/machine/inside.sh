@@ -115,6 +115,11 @@ python3 -c 'import sys, urllib.request; urllib.request.urlopen(sys.argv[1], sys.
     "http://127.0.0.1:9465/api/1/store/?sentry_key=$key" '{"message": "sent to a stopped node"}'
 aggregator errors | grep 'sent to a stopped node' || fail "the event is lost"
 
+say "the events that a killed node has answered are counted at its next start"
+answered=$("$PYTHON" /src/tests/machine/burst.py "$key" "$(property MainPID)")
+await "[ \$(counted burst) -ge $answered ] && ls /run/error-aggregator-journal | wc -l" 0
+echo "answered: $answered, counted: $(counted burst)"
+
 say "an upgrade keeps the previous program until the new one has started"
 old=/usr/local/lib/error-aggregator.old
 total=$(counted load)
@@ -134,6 +139,27 @@ await 'counted worker' 2
 
 say "doctor"
 aggregator doctor --offline || fail "doctor found a problem"
+
+say "systemd also keeps the port of a user's service"
+aggregator disable --sentry
+dora() { setpriv --reuid dora --regid dora --init-groups env HOME=/home/dora XDG_RUNTIME_DIR=/run/user/1500 "$@"; }
+useradd --create-home --uid 1500 dora
+dora install -D -m 600 /dev/null /home/dora/.config/error-aggregator/config.toml
+# This Debian lacks pam_systemd, which sets the variable.
+printf '%s\n' '[Service]' 'Environment=XDG_RUNTIME_DIR=/run/user/%i' |
+    install -D -m 644 /dev/stdin /etc/systemd/system/user@.service.d/runtime.conf
+systemctl daemon-reload
+systemctl start user@1500
+dora systemctl --user enable --now error-aggregator.socket error-aggregator.service
+key=$(dora aggregator enable --sentry | sed -n 's|^SENTRY_DSN=http://\([0-9a-f]*\)@.*|\1|p')
+dora systemctl --user stop error-aggregator.service 2>/dev/null
+python3 -c 'import sys, urllib.request; urllib.request.urlopen(sys.argv[1], sys.argv[2].encode(), 60)' \
+    "http://127.0.0.1:9465/api/1/store/?sentry_key=$key" '{"message": "sent to the stopped node of a user"}'
+dora aggregator errors | grep 'stopped node of a user' || fail "the event for the user's node is lost"
+dora aggregator disable --sentry
+python3 -c 'import socket; socket.create_server(("127.0.0.1", 9465))' || fail "the port is still held"
+systemctl stop user@1500
+userdel --remove dora
 
 say "uninstall"
 make --no-print-directory -C /src uninstall

@@ -195,6 +195,7 @@ class Client:
             mark.release, mark.chain = self.release_held, snapshots
             mark.catches = earlier.catches if earlier else Catches(exception)
             object.__setattr__(exception, MARK, mark)
+            self.hooks.futures.on_reported(exception)
         return record_id
 
     def withdraw_sentence(self, exception: BaseException) -> None:

@@ -128,3 +128,40 @@ def test_task_in_another_process_counts_once(tmp_path):
                 processes.submit(int, "read").exception()
     """)  # fmt: skip
     assert count(records) == {"KeyError": 1, "ZeroDivisionError": 1}
+
+
+@pytest.mark.parametrize("executor", ["ThreadPoolExecutor", "ProcessPoolExecutor"])
+@pytest.mark.long
+@pytest.mark.parametrize("loop", ["as_completed(submit())", "(kept := submit())"])
+def test_loop_that_ends_with_its_first_failure_makes_one_error(tmp_path, executor, loop):
+    records = report_futures(tmp_path, f"""
+        def divide(): return 1 / 0
+        if __name__ == "__main__":
+            try:
+                with {executor}(2) as workers:
+                    other = workers.submit(weigh)
+                    def submit(): return [workers.submit(divide) for _ in range(10)]
+                    for each in {loop}:
+                        each.result()
+            except ZeroDivisionError:
+                log.exception("no batch")
+    """)  # fmt: skip
+    assert count(records) == {"ZeroDivisionError": 1, "KeyError": 1}
+
+
+@pytest.mark.long
+def test_broken_pool_counts_once_unless_the_program_has_read_it(tmp_path):
+    records = report_futures(tmp_path, """
+        def die_later():
+            while not os.path.exists("submitted"): time.sleep(0.01)
+            os.unlink("submitted")
+            os._exit(1)
+        if __name__ == "__main__":
+            for is_read in (True, False, False):
+                with ProcessPoolExecutor(1) as processes:
+                    futures = [processes.submit(die_later) for _ in range(20)]
+                    open("submitted", "w").close()
+                    if is_read:
+                        futures[0].exception()
+    """)  # fmt: skip
+    assert count(records) == {"BrokenProcessPool": 2}

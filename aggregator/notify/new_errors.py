@@ -83,6 +83,9 @@ class NewErrors:
         self._seen: set[str] | None = None
         self._since = 0.0  # Unix seconds; errors that began earlier are not new
         self._continuing = set[str]()  # These new groups become news if their links end.
+        self._has_had_company = (
+            False  # Since the last result, another full node may have brought old errors.
+        )
         self._limit = CauseLimit(known)
 
     def reset(self) -> None:
@@ -98,13 +101,19 @@ class NewErrors:
         )
 
     def take(
-        self, now: float, settled: bool, is_awaited: Callable[[str], bool] = lambda _: False
+        self,
+        now: float,
+        settled: bool,
+        is_awaited: Callable[[str], bool] = lambda _: False,
+        is_alone: bool = False,
     ) -> Slowly[list[str]]:
         """The groups that are new since the last call. A group that `is_awaited` is left for a later call.
 
         A node that has just started learns old errors from others. So it waits until it has settled, and then returns
-        only errors that began after its start.
+        only errors that began after its start. If it `is_alone`, without another full node, old errors come only from
+        light nodes and spools. Nobody has announced those, so they are new at any age.
         """
+        self._has_had_company |= not is_alone
         lasting = lasting_outages(self._known.shared)
         groups = self._known.ledger.groups()
         groups.update(lasting)
@@ -115,18 +124,19 @@ class NewErrors:
         unseen, unlinked = groups - self._seen, self._continuing
         self._continuing = {each for each in unseen if find_link(self._known.shared, each)}
         groups = groups - self._continuing - set(filter(is_awaited, unseen))
-        new, since = groups - self._seen, self._since
+        new, is_any_age = groups - self._seen, not self._has_had_company
+        since = 0.0 if is_any_age else self._since
         # A pattern is news in the place of its members, unless one of them was known before. So is a joined bug.
         wholes = set(filter(self._has_members, {canonical(self._known.shared, each) for each in new}))
         new -= wholes
         new |= {each for each in wholes if self._seen.isdisjoint(joined(self._known.shared, each))}
-        self._seen, self._since = groups, 0.0
+        self._seen, self._since, self._has_had_company = groups, 0.0, not is_alone
         found: list[str] = []
         for group in sorted(new):
             yield
-            if (yield from self._is_new(group, since, now, is_late=group in unlinked)) and (
-                yield from self._has_room(group, lasting, now)
-            ):
+            if (
+                yield from self._is_new(group, since, now, is_late=is_any_age or group in unlinked)
+            ) and (yield from self._has_room(group, lasting, now)):
                 found.append(group)
         return found
 

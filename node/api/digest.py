@@ -174,10 +174,16 @@ class _Review:
             group: self._index.canonical(group) if row in past else row for group, row in rows.items()
         }
 
-    def _without_late(self, signatures: Sequence[str], activity: Activity) -> Activity:
-        late = self._known.ledger.count_late(signatures).items()
-        count = sum(count for window, count in late if window >= self._period.start)
-        return activity._replace(occurrences=activity.occurrences - count)
+    def _is_worse(self, signatures: Sequence[str], activity: Activity, first: float) -> bool:
+        """Late occurrences belong to the usual rate. They are read from the disk, and so only if they matter."""
+        if not activity.is_worse_than(activity.estimate_usual(self._period, first)):
+            return False
+        by_window = self._known.ledger.count_late(signatures).items()
+        late = sum(count for window, count in by_window if window >= self._period.start)
+        timely = activity._replace(
+            occurrences=activity.occurrences - late, compared=activity.compared + late
+        )
+        return timely.is_worse_than(timely.estimate_usual(self._period, first))
 
     def _sort(self, group: str, signatures: Sequence[str], activity: Activity, progress: str) -> None:
         summaries = list(filter(None, map(self._known.history.summary, signatures)))
@@ -197,9 +203,7 @@ class _Review:
             section = "back"
         elif first >= self._period.start:
             section = "new"
-        elif activity.is_worse_than(usual) and self._without_late(signatures, activity).is_worse_than(
-            usual
-        ):
+        elif self._is_worse(signatures, activity, first):
             section = "worse"
         elif activity.occurrences >= FREQUENT:
             section = "ongoing"

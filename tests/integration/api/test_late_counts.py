@@ -34,3 +34,15 @@ async def test_error_that_began_during_an_outage_is_not_new_in_a_later_release(s
     await shop.fail("1.1", 2)
     await shop.fail("1.0", 2, waited=2 * DAY)
     assert await shop.groups("1.1") == {"known": [2], "not_seen": [1]}
+
+
+async def test_steady_error_does_not_rise_after_days_without_a_full_node(tmp_path):
+    shop = await Deploys(tmp_path, FakeClock(20_000.0 * DAY)).start()
+    await shop.fail("1.0", 1)
+    await shop.wait(6 * DAY)
+    await shop.fail("1.0", 1, count=500, waited=DAY)
+    await shop.fail("1.0", 1, count=100)
+    await shop.wait(2 * HOUR)
+    [row] = (await shop.queries.search(ErrorFilter())).rows
+    assert not row.rise
+    assert not any("Worse:" in each.text for each in write_digest(await shop.queries.digest("1d")))

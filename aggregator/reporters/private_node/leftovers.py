@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 ERROR, CHECK_IN = "error", "check-in"
 CHECK_SECONDS = 2.0  # Without a new client, `take_reports` is due at this interval.
-SPOOL_NOTE = "A later job or a permanent node delivers them, if it has the same spool"
+SPOOL_NOTE = "A later job or a permanent node delivers what it finds in that directory"
 KEPT_AT_ONCE = 128  # A file with this many records stays below the size that a node reads.
 _SPOOL_FILE = re.compile(r"[0-9a-f]{32}\.(?:spool|check-in|taken)")
 

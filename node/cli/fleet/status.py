@@ -113,7 +113,7 @@ def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[t
         waiting += f"; repeats wait up to {found.repeat_pause} seconds, because the fleet is large"
     lost = "nothing"
     if found.lost:
-        lost = f"{plural(found.lost, 'occurrence')}, too old to be delivered"
+        lost = f"{plural(found.lost, 'occurrence')}, not confirmed by a full node in time"
     elif any(each.startswith(UNREADABLE_SPOOL) for each in status.warnings):
         lost = f"unknown, because {UNREADABLE_SPOOL}"
     silent = found.full_nodes - found.reachable

@@ -2,7 +2,13 @@
 
 import dataclasses
 
-from node.api.fleet.health import find_alarms, find_fleet_problems, find_join_problems
+from node.api.fleet.health import (
+    describe_undelivered,
+    find_alarms,
+    find_fleet_problems,
+    find_join_problems,
+    list_undelivered,
+)
 from node.api.fleet.own_status import find_losses
 from node.api.fleet.settings import find_setting_problems
 from node.api.schemas.status import Finding, RepositoryCheck
@@ -52,6 +58,7 @@ async def examine_node(
         if facts.light_machines:
             found += await check_second_node(cluster, services.context.clock)
     found += find_alarms(services)
+    found += map(describe_undelivered, list_undelivered(services))
     found += check_chats(services.notifier.directory(), services.known.shared)
     found += check_digest(services.notifier.directory(), services.context.settings.config.notify.digest)
     found += await check_filing(services, offline)

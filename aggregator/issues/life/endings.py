@@ -69,7 +69,9 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
     if not promises_end(ending, evidence):
         return back if order or is_after(last, at) else Progress("resolved", Reason.CLOSED_QUIET, at)
     # Occurrences from before the closing may arrive after its releases were recorded.
-    old = evidence.unfixed.union(closing.releases if closing else (), failed_before(spans, at, window))
+    # Only windows can add to that record, because a day does not tell when each of its releases failed.
+    certain = [each for each in spans if not closing or isinstance(each.counts, Sum)]
+    old = evidence.unfixed.union(closing.releases if closing else (), failed_before(certain, at, window))
     recent = order.recent if order else closing and closing.counted
     failed = {name for _, name in old}.union(recent or ())
     lower = find_lower_releases(spans, at, failed) | find_earlier_commits(spans, evidence.starts, failed)

@@ -114,7 +114,7 @@ def test_installation_creates_an_issue_serves_the_page_and_has_units(
 
     run(command, "units", "install", "--user", **outside)
     units = list((tmp_path / ".config/systemd/user").iterdir())
-    assert len(units) == 4
+    assert len(units) == 5
     if shutil.which("systemd-analyze"):
         run(
             "systemd-analyze",

@@ -28,7 +28,7 @@ async def test_status_stats_bundle_and_the_lists_give_one_number(tmp_path):
     queries = Queries(view.services)
     view.count(
         *(tally(n, 5, cause=CAUSE, first=NOW, last=NOW) for n in range(7)),
-        *(tally(n, 2) for n in range(10, 15)),
+        *(tally(n, 2, first=NOW, last=NOW) for n in range(10, 15)),
         tally(20, 1, service=service_of(REPOSITORY)),
     )
     await view.issues.outages.cover_new_errors()

@@ -135,6 +135,9 @@ class Node:
         self.present(leaving=True)
         self.scope.cancel()
 
+    def read_nowait(self, _: object) -> None:
+        """Its disk is empty."""
+
     async def read(self, _: object):
         """Return no sample."""
         return []

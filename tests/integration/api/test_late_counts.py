@@ -46,3 +46,10 @@ async def test_steady_error_does_not_rise_after_days_without_a_full_node(tmp_pat
     [row] = (await shop.queries.search(ErrorFilter())).rows
     assert not row.rise
     assert not any("Worse:" in each.text for each in write_digest(await shop.queries.digest("1d")))
+
+
+@pytest.mark.parametrize("error", [1, 2], ids=["with timely counts", "only late"])
+async def test_late_errors_of_the_baseline_hide_no_surge(shop, error):
+    await shop.fail("1.0", error, count=5_000 if error == 1 else 3, waited=2 * DAY)
+    await shop.fail("1.1", error, count=900)
+    assert (await shop.groups("1.1"))["rising"] == [error]

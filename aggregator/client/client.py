@@ -57,7 +57,8 @@ from aggregator.output.disk_space import suggests_full_disk
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
+    from collections.abc import Callable
+    from typing import Any, NoReturn
 
     from aggregator.client.settings import Settings
 
@@ -78,7 +79,8 @@ class Client:
         self._removed = False
         self._begin()
         atexit.register(self._end_program)
-        self._exit, os._exit = os._exit, self._exit_at_once
+        self._exit = os._exit
+        self._own_exit = os._exit = self._make_exit()
         reset_after_fork(self._after_fork)
 
     @property
@@ -319,7 +321,7 @@ class Client:
         self._at_exit()
         self._removed = True
         atexit.unregister(self._end_program)
-        if os._exit == self._exit_at_once:
+        if os._exit is self._own_exit:
             os._exit = self._exit
 
     def _end_program(self) -> None:
@@ -339,12 +341,18 @@ class Client:
             if self.worker.has_handed_over and not self.worker.counters.lost():
                 self.shown.tell_supervisor()
 
-    def _exit_at_once(self, status: int) -> None:
+    def _make_exit(self) -> Callable[[int], NoReturn]:
         """Children of `multiprocessing` and RQ end with `os._exit`, which calls no function of `atexit`."""
-        if not self._removed:
-            self.hooks.postpone_exit(status)
-            self._end_program()
-        self._exit(status)
+
+        def report_and_exit(status: int) -> NoReturn:
+            if not self._removed:
+                self.hooks.postpone_exit(status)
+                self._end_program()
+            self._exit(status)
+
+        # With these names, pickle finds the function, as it must for `pool.submit(os._exit, 1)`.
+        report_and_exit.__module__, report_and_exit.__qualname__ = "os", "_exit"
+        return report_and_exit
 
     def _after_fork(self) -> None:
         if not self._removed:

@@ -152,16 +152,15 @@ def test_loop_that_ends_with_its_first_failure_makes_one_error(tmp_path, executo
 @pytest.mark.long
 def test_broken_pool_counts_once_unless_the_program_has_read_it(tmp_path):
     records = report_futures(tmp_path, """
-        def die_later():
+        def wait_for_all():
             while not os.path.exists("submitted"): time.sleep(0.01)
             os.unlink("submitted")
-            os._exit(1)
         if __name__ == "__main__":
             for is_read in (True, False, False):
                 with ProcessPoolExecutor(1) as processes:
-                    futures = [processes.submit(die_later) for _ in range(20)]
+                    futures = [processes.submit(wait_for_all), *(processes.submit(os._exit, 1) for _ in range(20))]
                     open("submitted", "w").close()
                     if is_read:
-                        futures[0].exception()
+                        futures[1].exception()
     """)  # fmt: skip
     assert count(records) == {"BrokenProcessPool": 2}

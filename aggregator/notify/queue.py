@@ -34,7 +34,7 @@ class Queued(msgspec.Struct):
     letter: Letter
     since: float  # Unix seconds
     key: bytes  # The copies of an event in different queues have the same key.
-    # Events never travel twice, so those of another machine have no route. A route is not stored.
+    # Events never travel twice, so an event from another machine has no route. A route is not stored.
     route: Route | None = None
 
     def skip(self, addresses: Iterable[bytes]) -> Queued:
@@ -102,7 +102,7 @@ class EventQueue(msgspec.Struct):
         return surplus
 
     def postpone(self, trouble: str, parts: int) -> None:
-        """Keep the events for another attempt. A message of which a chat has accepted `parts` must not change."""
+        """Keep the events for another attempt. If a chat has accepted some `parts`, the message must not change."""
         self.trouble, self.parts = trouble, parts
         if not parts:
             self.backlog = self.take_message() + self.backlog

@@ -29,7 +29,7 @@ class MachineState(IntEnum):
 
 
 class JobMachine(NamedTuple):
-    """Of two versions, the greater one wins. So a later run outranks every verdict about an earlier run."""
+    """If two versions meet, the greater version wins. So a later run outranks every verdict about an earlier run."""
 
     run: JobRun
     state: MachineState

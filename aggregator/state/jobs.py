@@ -58,7 +58,7 @@ class MissingMachines(NamedTuple):
 class ScheduledJob(msgspec.Struct, frozen=True):
     """An entry with `missing` is no job of its own: it stands for the error about a job's missing machines.
 
-    Its `started` is when that error last began or ended, and its `run` is that of the machine that stopped first.
+    Its `started` is when that error last began or ended, and its `run` is the run of the first missing machine.
     """
 
     service: Name

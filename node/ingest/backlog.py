@@ -112,7 +112,7 @@ class Backlog:
                     _Entry(request, saved, path, session, size, 0.0, trio.Event()), self._nursery
                 )
             if left:
-                log.info("counting the Sentry requests that the last run has left", requests=len(left))
+                log.info("counting the Sentry requests that remain in the journal", requests=len(left))
             task_status.started()
             try:
                 await trio.sleep_forever()

@@ -38,7 +38,7 @@ class _Event(msgspec.Struct, gc=False):
 class _Command(msgspec.Struct, gc=False):
     error: Seen
     batch: int
-    id: str  # of its record
+    id: str  # This is the id of the record.
     lines: frozenset[int]
     started: float
     ended: float

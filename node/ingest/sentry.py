@@ -105,7 +105,8 @@ class SentryReceiver:
     ) -> None:
         self.trouble = ""  # why SDKs cannot connect now
         self.backlog = Backlog(batcher, self._count_later)
-        self._progress: dict[Request, Progress] = {}  # of the requests that the backlog counts now
+        # This has an entry for each request that the backlog is counting.
+        self._progress: dict[Request, Progress] = {}
         self._batcher = batcher
         self._runs = runs or FailedRuns(batcher)
         self._directory = directory

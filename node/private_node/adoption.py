@@ -15,7 +15,7 @@ BYTES = 16 * 1024 * 1024
 
 
 def adopt_reports(private_spool: str) -> None:
-    """Blocks. What the node does not count returns to the ordinary spool at the end of the job."""
+    """Blocks. If the node does not count a file, that file returns to the ordinary spool when the job ends."""
     taken = 0
     for path in islice(find_earlier_reports(Settings()), FILES):
         if taken < BYTES:

@@ -154,7 +154,8 @@ class _Watcher:
         for page in self._api.list_pages(self._resource):
             version = page["metadata"]["resourceVersion"]
             with memory.lock:
-                memory.load()  # The server has just answered, so a refusal is not that of a starting server.
+                # The server has just answered, so a refusal cannot mean that it is still starting.
+                memory.load()
                 self._counts = memory.counts.get(self._label, self._counts)
             for item in page.get("items") or ():
                 listed.add(item["metadata"]["uid"])

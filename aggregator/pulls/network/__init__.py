@@ -1,0 +1,4 @@
+"""What programs in the sandbox may reach. `node/sandbox/network` enforces these rules.
+
+`addresses` sorts IP addresses into zones, `destinations` judges a server, and `proxies` reads the proxy variables.
+"""

@@ -1,0 +1,192 @@
+"""Accept the sandbox's connections, and decide where they may lead.
+
+Before any program of the repository starts, the runner opens listening sockets on the sandbox's loopback, and passes
+them to the node. The node accepts their connections itself, so the sandbox needs no relay. The first socket is an HTTP
+proxy, which also stands in for the models' servers. Each further socket leads to a port on the machine's loopback.
+"""
+
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from types import MappingProxyType
+from typing import NamedTuple
+
+import h11
+import ifaddr
+import structlog
+import trio
+
+from aggregator.pulls.network.addresses import Zone, find_zone
+from aggregator.pulls.network.destinations import (
+    WEB_PORTS,
+    Destinations,
+    Server,
+    describe_refusal,
+    list_named,
+    read_server,
+)
+from aggregator.pulls.network.proxies import GATEWAY, remove_proxies
+from node.sandbox.network.models import ModelServer, ask_model
+from node.sandbox.network.relay import HttpStream, Refusal, copy_headers, exchange, splice
+from node.sandbox.network.upstream import Unreachable, Upstream
+
+CONNECTIONS = 128  # Further connections wait in the kernel's queue. uv opens 50 at a time.
+_REMEMBERED_REFUSALS = 10
+
+log = structlog.get_logger("pulls")
+
+
+class Network(NamedTuple):
+    """What the sandbox may reach besides public web servers and the HTTP addresses in its variables."""
+
+    hosts: Sequence[str] = ()
+    models: Mapping[str, ModelServer] = MappingProxyType({})  # by the name in `name_route`
+
+
+class Gateway:
+    """It serves all sandboxes of one attempt. `refused` has the first servers that they could not reach."""
+
+    def __init__(self, network: Network, variables: Mapping[str, str]) -> None:
+        # Our agent's own variables name the model's server, which it must reach only through `ask_model`.
+        listed = {
+            name: value
+            for name, value in remove_proxies(variables).items()
+            if not name.startswith("AGENT_")
+        }
+        self.destinations = Destinations(list_named(network.hosts, listed) - {GATEWAY})
+        self.refused = list[Server]()
+        self._models, self._upstream = network.models, Upstream(variables)
+
+    async def list_ports(self) -> dict[Server, Server | None]:
+        """Where the runner must listen, each with the server on this machine that it stands for, except the proxy.
+
+        A port that is not in use is left out, because a variable may name a server that the tests start themselves.
+        """
+        ports: dict[Server, Server | None] = {GATEWAY: None}
+        for server in sorted(each for each in self.destinations.named if each.is_loopback):
+            try:
+                await (await self._upstream.open_tunnel(server)).aclose()
+            except Unreachable:
+                continue
+            if server.is_privileged:
+                self._note_refusal(server)
+            else:
+                ports.setdefault(
+                    server._replace(host=GATEWAY.host) if server.has_name else server, server
+                )
+        return ports
+
+    @asynccontextmanager
+    async def serve(
+        self, listeners: Mapping[trio.SocketListener, Server | None]
+    ) -> AsyncGenerator[None]:
+        """The values are those of `list_ports`. The caller closes the listeners."""
+        slots = trio.Semaphore(CONNECTIONS)
+        try:
+            async with trio.open_nursery() as nursery:
+                for listener, target in listeners.items():
+                    nursery.start_soon(self._accept, listener, target, nursery, slots)
+                yield
+                nursery.cancel_scope.cancel()
+        except (
+            ExceptionGroup
+        ) as group:  # Our tasks raise nothing, so this is the caller's own exception.
+            raise group.exceptions[0] from None
+
+    async def _accept(
+        self,
+        listener: trio.SocketListener,
+        target: Server | None,
+        nursery: trio.Nursery,
+        slots: trio.Semaphore,
+    ) -> None:
+        while True:
+            await trio.lowlevel.wait_readable(listener.socket)  # An idle listener takes no slot.
+            await slots.acquire()
+            try:
+                nursery.start_soon(self._handle, await listener.accept(), target, slots)
+            except OSError:  # The node may have run out of descriptors.
+                slots.release()
+                await trio.sleep(1)
+
+    async def _handle(
+        self, client: trio.SocketStream, target: Server | None, slots: trio.Semaphore
+    ) -> None:
+        """Whatever the sandbox or a server sends, only this connection ends."""
+        try:
+            with suppress(Exception), client.socket:
+                if target is None:
+                    await self._answer(HttpStream(client, h11.SERVER))
+                    return
+                async with await self._upstream.open_tunnel(target) as server:
+                    await splice(client, server)
+        finally:
+            slots.release()
+
+    async def _answer(self, client: HttpStream) -> None:
+        request = await client.receive()
+        if not isinstance(request, h11.Request):
+            return
+        try:
+            if request.target.startswith(b"/"):
+                self.destinations.on_agent_start()  # The model's first answer may already be steered.
+                await ask_model(client, request, self._models, self._upstream)
+            else:
+                await self._forward(client, request)
+        except Refusal as refusal:
+            await client.send_refusal(refusal)
+        # Closing a socket with unread data resets the connection, and the client would lose the response.
+        await client.wait_closed()
+
+    async def _forward(self, client: HttpStream, request: h11.Request) -> None:
+        url, is_tunnel = request.target.decode(), request.method == b"CONNECT"
+        try:
+            server = read_server(url)
+        except ValueError:
+            raise Refusal(400, "the request names no valid server") from None
+        scheme = "https" if is_tunnel else url.partition("://")[0].lower()
+        try:
+            addresses, zones = await self._judge(server, scheme)
+            if is_tunnel:
+                async with await self._upstream.open_tunnel(server, addresses) as tunnel:
+                    self.destinations.on_reached(server, zones)
+                    await client.stream.send_all(b"HTTP/1.1 200 OK\r\n\r\n")
+                    await splice(client.stream, tunnel, client.parser.trailing_data[0])
+                return
+            headers = copy_headers(request, (b"host",))
+            upstream, sent = await self._upstream.open_request(request.method, url, headers, addresses)
+        except Unreachable as error:
+            raise Refusal(502, f"{server} cannot be reached ({error})") from None
+
+        async def respond() -> None:
+            await upstream.pass_response(await upstream.receive_response(), client)
+
+        self.destinations.on_reached(server, zones)
+        await exchange(client, upstream, sent, respond)
+
+    async def _judge(self, server: Server, scheme: str) -> tuple[list[str], set[Zone]]:
+        """The addresses to which the node may connect, and their zones. Raises `Refusal` and `Unreachable`."""
+        if server in self.destinations.named:
+            return [], set()
+        addresses = list[str]()
+        if server.port in WEB_PORTS.values():
+            addresses = await self._upstream.resolve(server)
+            if not addresses and not self._upstream.find_proxy(scheme, server):
+                raise Unreachable("its name is unknown")
+        interfaces = _list_interfaces()
+        zones = {find_zone(each, interfaces) for each in addresses}
+        if self.destinations.allows(server, zones):
+            return addresses, zones
+        self._note_refusal(server)
+        raise Refusal(403, describe_refusal([server]))
+
+    def _note_refusal(self, server: Server) -> None:
+        if server not in self.refused and len(self.refused) < _REMEMBERED_REFUSALS:
+            self.refused.append(server)
+            log.info("refused a connection from the sandbox", reason=describe_refusal([server]))
+
+
+def _list_interfaces() -> list[str]:
+    found = (each for adapter in ifaddr.get_adapters() for each in adapter.ips)
+    return [
+        f"{each.ip if isinstance(each.ip, str) else each.ip[0]}/{each.network_prefix}" for each in found
+    ]

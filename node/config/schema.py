@@ -44,6 +44,12 @@ RepositoryOrNone = Annotated[
 ]
 LoopbackPort = Annotated[str, Meta(pattern=r"^((localhost|127\.[0-9.]+|\[::1\]):[0-9]{1,5})?\Z")]
 AnyPort = Annotated[str, Meta(pattern=r"^((localhost|[0-9.]{7,15}|\[[0-9a-f:]{2,39}\]):[0-9]{1,5})?\Z")]
+HostAndPort = Annotated[
+    str,
+    Meta(
+        pattern=r"^(https?://)?([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:]{2,39}\])(:[1-9][0-9]{0,4})?(/[!-~]*)?\Z"
+    ),
+]
 KeyHash = Annotated[str, Meta(pattern=r"^([0-9a-f]{64})?\Z")]
 ModelName = Annotated[str, Meta(pattern=r"^(\w[\w.:@+/-]{0,200})?\Z")]
 Dollars = Annotated[float, Meta(ge=0.01, le=100_000)]
@@ -304,7 +310,8 @@ class Pulls(Struct, frozen=True):
         'test" }.',
     ] = {}
     network: Annotated[
-        bool, "Let checks use the network. If false, fixes that install packages are not proposed."
+        bool,
+        "Let checks reach public web servers and `hosts`. If false, fixes that install packages are not proposed.",
     ] = True
     protected: Annotated[
         tuple[Text, ...],
@@ -313,6 +320,11 @@ class Pulls(Struct, frozen=True):
     environment: Annotated[
         tuple[Text, ...],
         'Environment variables that the node passes on to checks, such as "PIP_INDEX_URL".',
+    ] = ()
+    hosts: Annotated[
+        tuple[HostAndPort, ...],
+        "Servers that checks and the coding agent may reach besides public web servers, such as "
+        '"packages.corp:8443" or "localhost:5432".',
     ] = ()
     optional_jobs: Annotated[
         tuple[Text, ...],

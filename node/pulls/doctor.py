@@ -91,14 +91,14 @@ def check_prices(case: Case) -> list[Finding]:
 
 
 async def examine_sandbox(case: Case) -> list[Finding]:
-    return await check_sandbox(case.config.pulls.repositories, case.config.pulls.network)
+    return await check_sandbox(case.config.pulls.repositories)
 
 
-async def check_sandbox(repositories: Collection[str], network: bool) -> list[Finding]:
+async def check_sandbox(repositories: Collection[str]) -> list[Finding]:
     """Whether fixes can be checked here. `repositories`: those that get pull requests."""
     if not repositories:
         return []
-    if reason := await why_no_sandbox(network):
+    if reason := await why_no_sandbox():
         remedy = "see docs/reference/pull-requests.md#sandbox. Until then this machine cannot open pull requests"
         return [problem("sandbox", reason, remedy)]
     return [ok("sandbox", "fixes can be checked")]

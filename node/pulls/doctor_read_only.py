@@ -50,7 +50,7 @@ def check_read_only(loaded: Loaded, environment: Mapping[str, str]) -> list[Find
     look = ("sh", "-c", _LOOK, "sh", *directories)
     fix = Fix(fixer="doctor", title="", reason="", edit=(look,), check=(), read_only=directories)
     try:
-        output = trio.run(run_without_repository, fix, dict[str, str](), pulls.network)
+        output = trio.run(run_without_repository, fix, dict[str, str](), None)
     except start.SandboxError as error:
         return [unknown(_CHECK, f"the sandbox did not start: {error}")]
     states = dict(zip(directories, output.split(), strict=False))

@@ -1,6 +1,9 @@
 """Talk to the runner. No answer can be trusted, because programs of the repository run beside it."""
 
+import socket
+from array import array
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import BinaryIO
 
@@ -13,6 +16,7 @@ from aggregator.base.text import UNREADABLE, brief
 from aggregator.pulls.checks.comparison import CheckRun
 from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.fix import Change, Checked, Fix, Load
+from aggregator.pulls.fixers.engine import ENGINE
 from node.sandbox.start import SandboxError
 
 MIB = 1024**2
@@ -20,6 +24,7 @@ MAX_ANSWER = 16 * MIB
 MAX_TOOLBOX = 512 * MIB
 # The runner sends no more. A forged answer beyond these would block the node for many seconds.
 MAX_CHANGES, MAX_PATH, MAX_OUTPUT = 1000, 4096, 16 * 1024
+_ANCILLARY_BYTES = 2048  # This is enough for the 253 descriptors that one message can carry.
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -38,7 +43,7 @@ class Connection:
     """The methods raise `SandboxError`, and `EOFError` if the runner has ended.
 
     `secrets`: variables that only `edit` gets. `hide` takes secrets out of a text. `seconds`: until the sandbox ends.
-    `toolbox`: the archive that `edit` gets.
+    `toolbox`: the archive that `edit` gets. `on_engine_start` is called before code of a coding agent may run.
     """
 
     def __init__(
@@ -47,9 +52,10 @@ class Connection:
         secrets: Mapping[str, str],
         hide: Callable[[str], str],
         seconds: float,
-        toolbox: BinaryIO | None = None,
+        toolbox: BinaryIO | None,
+        on_engine_start: Callable[[], None],
     ) -> None:
-        self._toolbox = toolbox
+        self._toolbox, self._on_engine_start = toolbox, on_engine_start
         self._stream, self._secrets, self._hide = stream, secrets, hide
         self.seconds, self._end = seconds, trio.current_time() + seconds
         self.lacks_python, self.other_python = False, ""
@@ -58,13 +64,28 @@ class Connection:
     def seconds_left(self) -> float:
         return self._end - trio.current_time()
 
-    async def begin(self, job: Mapping[str, object], archive: Path) -> None:
+    async def begin(
+        self, job: Mapping[str, object], archive: Path, opened: AsyncExitStack
+    ) -> list[trio.SocketListener]:
+        """Returns the runner's sockets for the job's `ports`, which `opened` closes.
+
+        They can be trusted, because no program of the repository has run yet.
+        """
         await self._stream.send_all(msgspec.json.encode(job) + b"\n")
         async with await trio.open_file(archive, "rb") as file:
             while part := await file.read(MIB):
                 await self._stream.send_all(part)
-        answer = decode_answer(await self._receive())
+        try:
+            first, passed, *_ = await self._stream.socket.recvmsg(
+                1, _ANCILLARY_BYTES, socket.MSG_CMSG_CLOEXEC
+            )
+        except OSError:
+            raise EOFError from None
+        descriptors = [each for *_, data in passed for each in array("i", data)]
+        listeners = [opened.enter_context(trio.socket.socket(fileno=each)) for each in descriptors]
+        answer = decode_answer(first + await self._receive())
         self.lacks_python, self.other_python = answer.lacks_python, answer.other_python
+        return list(map(trio.SocketListener, listeners))
 
     async def open_copy(
         self, name: str, changes: Sequence[Change] = (), keeps_packages: bool = False
@@ -107,6 +128,10 @@ class Connection:
         self, fix: Fix, as_project: bool, seconds: float | None = None
     ) -> tuple[Checked, frozenset[str]]:
         """`passed_after` says how the commands ended. Also returns the paths that tests had changed before."""
+        is_our_agent = "AGENT_MODEL_NAME" in self._secrets
+        # Our agent may first have to install itself. The gateway notices its first request to the model.
+        if fix.fixer == ENGINE and (fix.changes or not is_our_agent):
+            self._on_engine_start()
         if self._toolbox:
             await self._send_toolbox(self._toolbox)
         line = await self._ask(
@@ -116,7 +141,7 @@ class Connection:
             as_project=as_project,
             seconds=seconds,
         )
-        sent, is_our_agent = read_answer(line, fix.only), "AGENT_MODEL_NAME" in self._secrets
+        sent = read_answer(line, fix.only)
         edited = Checked(
             True,
             sent.passed_after,

@@ -49,6 +49,7 @@ class Mender:
         self.world, self.store, self.state, self.folder = world, store, state, folder
         self.known, self.clock = Knowledge(Ledger(), History(), state.shared), Clock()
         self.checked, self.variables, self.news, self.examined = [], [], [], []
+        self.networks = []
         self.start()
         state.on_commit(lambda *changes: self.pulls.on_commit(*changes))
 
@@ -85,8 +86,9 @@ class Mender:
         self.examined.append(record)
         return self.fix
 
-    async def check(self, fix, _archive, variables, *_):
+    async def check(self, fix, _archive, variables, _extra, network):
         self.checked.append(fix)
+        self.networks.append(network)
         self.variables.append(variables)
         change = Change(self.path or f"fix{len(self.checked)}.py", b"pass\n")
         return Checked(True, fix.fixer not in self.failing, (change,), "output of the check")

@@ -14,6 +14,8 @@ from aggregator.pulls.fix import Checked, Fix
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.records.sample import redact_in_steps
 from node import sandbox
+from node.config.schema import Pulls
+from node.pulls.agent.access import plan_access
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import PATIENT, ROOT, environment
 from tests.integration.pulls.test_sandbox import TOP, entry, pack
@@ -50,10 +52,14 @@ def record_crash(files: Files, *command: str) -> ErrorRecord:
     return finish(redact_in_steps(record, {}))
 
 
-async def check_fix(fix: Fix, files: Files, *extra: Command, **variables: str) -> Checked:
+async def check_fix(fix: Fix, files: Files, *extra: Command, models=(), **variables: str) -> Checked:
+    """The variables are listed in `pulls.environment`. `models` are those of the built-in agent."""
+    variables = INDEX | variables
+    config = Pulls(environment=tuple(variables), engine=() if models else ("engine",))
+    variables, network = plan_access(config, variables, models)
     with tempfile.TemporaryDirectory() as folder:
         entries = (entry(f"{TOP}/{path}", text.encode()) for path, text in files.items())
-        return await sandbox.check(fix, pack(Path(folder), *entries), INDEX | variables, extra, True)
+        return await sandbox.check(fix, pack(Path(folder), *entries), variables, extra, network)
 
 
 def changed_files(checked: Checked) -> Files:

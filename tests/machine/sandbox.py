@@ -10,7 +10,7 @@ import trio
 from aggregator.pulls.fix import Change, Fix, script
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.records.record import ErrorRecord
-from node.sandbox import LIMITS, SandboxError, check, why_not
+from node.sandbox import LIMITS, Network, SandboxError, check, why_not
 
 SECRET = (
     "/var/lib/error-aggregator",
@@ -32,7 +32,7 @@ async def run(command: str, seconds: float = LIMITS.seconds) -> str:
         commands = (("test", "-e", "fixed"), ("sh", "-c", command))
         fix = Fix(fixer="test", title="", reason="", changes=(Change("fixed", b""),), check=commands)
         try:
-            checked = await check(fix, archive, {}, (), True, LIMITS._replace(seconds=seconds))
+            checked = await check(fix, archive, {}, (), Network(), LIMITS._replace(seconds=seconds))
         except SandboxError as error:
             return str(error)
         return "" if checked.passed_after else f"failed: {checked.output}"
@@ -45,7 +45,7 @@ async def run_engine() -> str:
     fix = engine_fix(engine, ("python", "-m", "unittest"), ErrorRecord(message="no rates"))
     with tempfile.NamedTemporaryFile() as archive:
         tarfile.open(archive.name, "w:gz").close()
-        checked = await check(fix, Path(archive.name), {}, (), True)
+        checked = await check(fix, Path(archive.name), {}, (), Network())
     return "" if checked.comparison and checked.comparison.repaired else f"failed: {checked}"
 
 

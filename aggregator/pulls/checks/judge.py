@@ -19,16 +19,17 @@ _TRUNCATED = (
 def why_wrong(checked: Checked) -> str:
     """Why a fix may not be proposed at all; empty: it may."""
     why = _find_fault(checked)
-    return why and why + describe_truncation(checked)
+    return why and why + describe_obstacles(checked)
 
 
 def describe_giving_up(checked: Checked) -> str:
     return f"the coding agent gave up: {_quote(checked.gave_up)}"
 
 
-def describe_truncation(checked: Checked) -> str:
-    """The end of a failed attempt's reason. It is empty unless the model's server has dropped messages."""
-    return _TRUNCATED if checked.is_truncated else ""
+def describe_obstacles(checked: Checked) -> str:
+    """The end of a failed attempt's reason, if a server was refused or the model's server has dropped messages."""
+    refusal = checked.refusal and f". This may be the cause: {code_span(checked.refusal)}"
+    return refusal + (_TRUNCATED if checked.is_truncated else "")
 
 
 def _find_fault(checked: Checked) -> str:

@@ -16,7 +16,7 @@ from aggregator.base.text import brief, code_span, exact_block, join_with_and, p
 from aggregator.github.calls import Call, Compute, Steps, ask
 from aggregator.github.failures import Rejected
 from aggregator.pulls.calls import PushCommit
-from aggregator.pulls.checks.judge import describe_giving_up, describe_truncation
+from aggregator.pulls.checks.judge import describe_giving_up, describe_obstacles
 from aggregator.pulls.files.attributes import Attributes
 from aggregator.pulls.files.diff import write_diff
 from aggregator.pulls.fix import Change, Checked, Fix
@@ -172,9 +172,9 @@ def why_no_commit(branch: Branch, checked: Checked) -> str:
     """Empty: a change that has passed its check makes a commit."""
     paths = [each.path for each in find_difference(branch, checked)]
     if not paths and checked.gave_up:
-        return describe_giving_up(checked) + describe_truncation(checked)
+        return describe_giving_up(checked) + describe_obstacles(checked)
     if not paths:
-        return "the coding agent changed nothing" + describe_truncation(checked)
+        return "the coding agent changed nothing" + describe_obstacles(checked)
     if lost := [path for path in paths if path in (*branch.others, *checked.left_out)]:
         return f"the change would overwrite {_name_files(lost)} on the branch"
     return ""

@@ -11,7 +11,8 @@ from node.config.typed import BadFileError, read_saved_text
 from node.config.values import Secret
 
 KEY_CREDENTIAL, FALLBACK_CREDENTIAL = "model-key", "fallback-model-key"
-NEED_KEYS = ("anthropic", "openai")  # other providers may have their own way to log in
+# These providers need a key. Other providers may have their own way to log in.
+PROVIDER_URLS = {"anthropic": "https://api.anthropic.com", "openai": "https://api.openai.com/v1"}
 
 
 class LanguageModel(NamedTuple):
@@ -47,14 +48,16 @@ def _find(
     variable = f"{provider.upper()}_API_KEY"
     url = url or trim(environment.get(f"{provider.upper()}_BASE_URL", ""))
     key = key or _clean(environment.get(variable, ""), variable)
-    if not key and not url and provider in NEED_KEYS:
+    if not key and not url and provider in PROVIDER_URLS:
         raise SetupError(
             f"{name} has no key: give the node the systemd credential {credential} or {variable}, and restart it"
         )
-    # The client insists on a key, also for a server that asks for none.
-    return LanguageModel(
-        name if "/" in name else f"{provider}/{name}", url, Secret(key or (url and "none"))
-    )
+    if key and not url and provider not in PROVIDER_URLS:
+        setting = "pulls.model_url" if credential == KEY_CREDENTIAL else f"{provider.upper()}_BASE_URL"
+        raise SetupError(
+            f"the node does not know to which server the key of {name} belongs: set {setting}"
+        )
+    return LanguageModel(name if "/" in name else f"{provider}/{name}", url, Secret(key))
 
 
 def _provider(name: str) -> str:

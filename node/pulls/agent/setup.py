@@ -1,6 +1,6 @@
 """Install mini-swe-agent in the sandbox, and run it. Its packages never enter the node's environment."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from importlib import resources
 from pathlib import Path
 
@@ -8,7 +8,6 @@ from aggregator.base.commands import Command
 from aggregator.pulls.fix import Toolbox
 from aggregator.signature.s1 import digest
 from node.config.schema import Pulls
-from node.pulls.agent.models import LanguageModel
 
 AGENT = "mini-swe-agent==2.4.6"
 # Without the packages for its benchmarks and its user interface, which are large.
@@ -46,7 +45,7 @@ exec "$TMPDIR/agent/bin/python" -I -c "$@"
 
 
 def agent_command(dollars: float) -> Command:
-    """An engine. It needs `agent_variables`, because every user can read a command line."""
+    """An engine. It finds its models in the variables from `plan_access`."""
     program = resources.files("node").joinpath("sandbox/agent.py").read_text()
     return ("sh", "-ec", _START, "sh", program, str(dollars))
 
@@ -59,22 +58,6 @@ def agent_toolbox(environment: Mapping[str, str]) -> Toolbox | None:
     return Toolbox(("sh", "-ec", _BUILD), str(cache / "error-aggregator" / "agent-environment"))
 
 
-def agent_variables(models: Sequence[LanguageModel]) -> dict[str, str]:
-    """Each key has a variable of its own, so that the sandbox hides it in all output."""
-    variables = dict[str, str]()
-    for role, model in zip(("MODEL", "FALLBACK"), models, strict=False):
-        fields = {
-            "NAME": model.name,
-            "URL": model.url,
-            "API_KEY": model.key.reveal(),
-            "PRICE": model.price,
-            "TIMEOUT": str(float(model.timeout)),
-            "TOKENS": str(model.tokens),
-        }
-        variables |= {f"AGENT_{role}_{field}": value for field, value in fields.items()}
-    return variables
-
-
 def hash_settings(config: Pulls, repository: str) -> str:
     """It changes with the settings that may repair the agent's check, or turn the agent off."""
     has_agent = bool(config.model or config.engine)
@@ -84,5 +67,6 @@ def hash_settings(config: Pulls, repository: str) -> str:
         config.network,
         has_agent,
         *config.read_only,
+        *config.hosts,
     )
     return digest([repr(settings)], 8)

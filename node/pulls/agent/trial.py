@@ -12,8 +12,9 @@ from node.api.schemas.status import Finding
 from node.config import SetupError
 from node.config.schema import Pulls
 from node.ops.doctor.case import ok, problem
+from node.pulls.agent.access import plan_access
 from node.pulls.agent.models import find_models
-from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
+from node.pulls.agent.setup import agent_command, agent_toolbox
 from node.sandbox.check import run_without_repository
 from node.sandbox.start import SandboxError
 
@@ -38,13 +39,12 @@ async def try_models(config: Pulls, environment: Mapping[str, str]) -> list[Find
 
 async def _run_trial(config: Pulls, environment: Mapping[str, str]) -> str:
     """The output of the agent, without secrets."""
-    variables = {name: environment[name] for name in config.environment if name in environment}
-    variables |= agent_variables(find_models(config, environment))
+    variables, network = plan_access(config, environment, find_models(config, environment))
     command, toolbox = (*agent_command(0), "--try"), agent_toolbox(environment)
     fix = Fix(
         fixer="trial", title="", reason="", edit=(command,), check=(), network=True, toolbox=toolbox
     )
-    return await run_without_repository(fix, variables, config.network)
+    return await run_without_repository(fix, variables, network)
 
 
 def read_results(output: str) -> list[Finding]:

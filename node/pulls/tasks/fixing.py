@@ -37,9 +37,11 @@ from aggregator.records.record import ErrorRecord
 from node.config import SetupError
 from node.config.read_only import resolve_directories
 from node.config.schema import Pulls
+from node.pulls.agent.access import plan_access
 from node.pulls.agent.models import find_models
-from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
+from node.pulls.agent.setup import agent_command, agent_toolbox
 from node.pulls.classifier import load_model
+from node.sandbox import Network
 from node.sandbox.hidden_programs import explain_hidden
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
@@ -55,7 +57,9 @@ class Workshop(NamedTuple):
     read_checkout: Callable[[Path], Checkout]
     find_fix: Callable[[ErrorRecord, Checkout], Fix | None]  # raises `NoFix`
     # raises `trouble`
-    check: Callable[[Fix, Path, Mapping[str, str], tuple[Command, ...], bool], Awaitable[Checked]]
+    check: Callable[
+        [Fix, Path, Mapping[str, str], tuple[Command, ...], Network | None], Awaitable[Checked]
+    ]
     trouble: type[Exception]
     find_category: Callable[[ErrorRecord], Pattern | None] = lambda _: None  # the team's own
 
@@ -210,14 +214,14 @@ class Fixing(NamedTuple):
     async def check(self, fix: Fix) -> Checked:
         """Check a fix in the sandbox. Raises the workshop's `trouble`, and `SetupError`."""
         config, environment = self.config, self.environment
-        variables = {name: environment[name] for name in config.environment if name in environment}
-        if fix.fixer == ENGINE and self.uses_model:
-            variables |= agent_variables(find_models(config, environment))
+        models = find_models(config, environment) if fix.fixer == ENGINE and self.uses_model else []
+        variables, network = plan_access(config, environment, models)
+        if models:
             fix = replace(fix, toolbox=agent_toolbox(environment))
         fix = replace(fix, read_only=await trio.to_thread.run_sync(self._resolve_read_only))
         if fix.fixer == ENGINE and _names_own_environment(self.extra, fix.read_only):
             fix = replace(fix, pythons=(), other_pythons=())
-        checked = await self.workshop.check(fix, self.archive, variables, self.extra, config.network)
+        checked = await self.workshop.check(fix, self.archive, variables, self.extra, network)
         return await trio.to_thread.run_sync(self._explain_hidden, fix, checked)
 
     def _resolve_read_only(self) -> dict[str, str]:

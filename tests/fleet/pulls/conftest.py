@@ -9,6 +9,7 @@ import trio
 
 from node.pulls.agent.setup import agent_toolbox
 from node.sandbox.check import _build_toolbox
+from node.sandbox.network.gateway import Gateway, Network
 from node.sandbox.start import LIMITS
 from node.sandbox.toolbox import open_toolbox
 from tests.integration.projects import INDEX
@@ -29,7 +30,7 @@ def agent_cache(tmp_path_factory):
 
 
 async def read_toolbox(cache):
-    build = partial(_build_toolbox, environment=INDEX, network=True, limits=LIMITS)
+    build = partial(_build_toolbox, environment=INDEX, gateway=Gateway(Network(), INDEX), limits=LIMITS)
     async with open_toolbox(agent_toolbox({"XDG_CACHE_HOME": str(cache)}), build) as archive:
         assert archive, "the agent could not be installed; the log has the reason"
         return archive.read()

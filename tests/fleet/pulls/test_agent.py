@@ -10,7 +10,7 @@ import pytest
 from aggregator.pulls.fixers.engine import engine_fix
 from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
-from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.agent.setup import agent_command
 from tests.fleet.filing_node import EAGER
 from tests.fleet.workflows import Workflows
 from tests.integration.projects import INDEX, check_fix
@@ -112,7 +112,7 @@ async def test_model_without_a_price_stops_after_50_steps_and_its_fallback_at_th
             LanguageModel("openai/gpt-5", paid, Secret(KEY)),
         ]
         fix = engine_fix(agent_command(0.0003), ("true",), RECORD)
-        checked = await check_fix(fix, PROJECT, **agent_variables(models))
+        checked = await check_fix(fix, PROJECT, models=models)
     assert (len(steps), len(calls)) == (50, 3), checked.output
     assert "gpt-5 reached pulls.cost_per_attempt" in checked.output
 

@@ -16,9 +16,10 @@ import pytest
 
 from node.config.schema import SETTINGS
 from node.config.values import Secret
+from node.pulls.agent.access import describe_model
 from node.pulls.agent.models import LanguageModel
 from node.pulls.agent.priced_models import PRICED
-from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.agent.setup import agent_command
 from node.pulls.agent.trial import read_results
 from node.sandbox.agent import VARIABLES
 from tests import forked
@@ -134,12 +135,10 @@ def attempt(installed, fork_server_of_agent, tmp_path):
         with ThreadingHTTPServer(("127.0.0.1", 0), Model) as server:
             threading.Thread(target=server.serve_forever, args=(0.01,)).start()
             url = f"http://127.0.0.1:{server.server_port}"
-            variables = agent_variables(
-                [
-                    LanguageModel(name, url, Secret("key"), price)._replace(**fields)
-                    for name, price in models
-                ]
-            )
+            variables = {}
+            for role, (name, price) in zip(("MODEL", "FALLBACK"), models, strict=False):
+                model = LanguageModel(name, url, Secret("key"), price)._replace(**fields)
+                variables |= describe_model(role, model, route=model.url)
             variables |= {
                 "TMPDIR": str(tmp_path),
                 "HOME": str(tmp_path),
@@ -352,6 +351,13 @@ def test_advice_about_the_path_of_a_server_fits_its_provider(attempt):
 def test_only_a_request_that_may_have_reached_the_model_is_booked(attempt, statuses, cents, is_away):
     done = attempt(*[reject(each, kind="trouble") for each in statuses], models=[(LOCAL, "")])
     assert (done.steps, done.cents, done.away is not None) == (len(statuses), cents, is_away)
+
+
+def test_reason_of_the_gateway_is_quoted(attempt):
+    done = attempt(
+        *[reject(503, kind="the model cannot be reached (timed out)")] * 4, models=[(LOCAL, "")]
+    )
+    assert re.match(rf"{LOCAL} at \S+ cannot be reached \(timed out\); start its server", done.gave_up)
 
 
 def test_model_that_goes_away_later_costs_only_its_answers(attempt):

@@ -8,7 +8,7 @@ from aggregator.pulls.fix import script
 from aggregator.pulls.fixers.engine import engine_fix
 from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
-from node.pulls.agent.setup import agent_command, agent_toolbox, agent_variables
+from node.pulls.agent.setup import agent_command, agent_toolbox
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import (
     EXPLAIN,
@@ -32,7 +32,7 @@ async def run_agent(cache, *commands):
     fix = replace(fix, toolbox=agent_toolbox({"XDG_CACHE_HOME": str(cache)}))
     with serve_model(*commands) as (address, requests):
         model = LanguageModel("openai/gpt-5", address, Secret(KEY), price="500,500")
-        return await check_fix(fix, PROJECT, **agent_variables([model])), requests
+        return await check_fix(fix, PROJECT, models=[model]), requests
 
 
 @pytest.mark.long

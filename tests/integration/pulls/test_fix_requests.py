@@ -60,12 +60,16 @@ async def test_daily_limit_stops_the_agent_but_no_fixer(node):
 
 
 @pytest.mark.long
-async def test_agent_follows_a_fixer_that_failed_and_alone_gets_the_key(node):
+async def test_agent_follows_a_fixer_that_failed_and_alone_gets_the_model(node):
     node.start(checks='{"ACME/shop" = "npm ci && npm test"}')
     node.fix, node.failing = FIX, [FIX.fixer]
     await node.work(1)
     assert (node.record().state, node.record().fixer) == ("draft", "engine")
-    assert [KEY in each.values() for each in node.variables] == [False, True]
+    assert KEY not in repr(node.variables)
+    assert [[each.key.reveal() for each in network.models.values()] for network in node.networks] == [
+        [],
+        [KEY],
+    ]
     agent = node.checked[1]
     assert agent.check == (("sh", "-ec", "npm ci && npm test"),)
     assert FIX.title in agent.task

@@ -55,7 +55,9 @@ async def test_engine_does_not_start_if_the_check_cannot_run(check, files, why):
 async def test_missing_python_and_slow_check_are_reasons(tmp_path):
     assert "Python 3.99" in (await check_fix(plan(UNITTEST, pythons=("3.99",)), PROJECT)).cannot_run
     limits = sandbox.LIMITS._replace(seconds=30)
-    checked = await sandbox.check(plan("sleep 1000"), repository(tmp_path), {}, (), True, limits)
+    checked = await sandbox.check(
+        plan("sleep 1000"), repository(tmp_path), {}, (), sandbox.Network(), limits
+    )
     assert "still ran after" in checked.cannot_run
 
 
@@ -132,7 +134,7 @@ async def test_copy_has_the_tag_of_the_archive(tmp_path):
     with tarfile.open(tmp_path / "archive", "w:gz", pax_headers={TAG_HEADER: "v4.2"}) as tar:
         tar.addfile(tarfile.TarInfo(f"{TOP}/file"))
     fix = plan("true", NOTE, "git describe --dirty")
-    checked = await sandbox.check(fix, tmp_path / "archive", INDEX, (), True)
+    checked = await sandbox.check(fix, tmp_path / "archive", INDEX, (), sandbox.Network())
     assert why_wrong(checked) == "the coding agent changed nothing, and explains: `v4.2`"
 
 
@@ -242,5 +244,5 @@ async def test_files_of_the_archive_have_the_modes_of_a_usual_clone(tmp_path):
     )
     look = script("", "touch new", "stat -c %a conf conf/keys.ini run.sh new")
     fix = Fix(fixer="test", title="", reason="", check=(look,))
-    checked = await sandbox.check(fix, archive, {}, (), True)
+    checked = await sandbox.check(fix, archive, {}, (), sandbox.Network())
     assert checked.output.split() == ["755", "644", "755", "644"]

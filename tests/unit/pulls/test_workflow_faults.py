@@ -85,7 +85,7 @@ def test_repair_of_the_syntax_may_keep_faults_but_add_none(unreadable):
 async def test_check_compares_with_the_repository_and_publishes_no_secret(tmp_path):
     async def check(text):
         fix = Fix(fixer="", title="", reason="", changes=(Change(WORKFLOW, text.encode()),), check=())
-        return await sandbox.check(fix, tmp_path / "archive", {"DB_PASSWORD": "postgres"}, (), False)
+        return await sandbox.check(fix, tmp_path / "archive", {"DB_PASSWORD": "postgres"}, (), None)
 
     old = "name: postgres\n" + FAULTY
     (tmp_path / WORKFLOW).parent.mkdir(parents=True)

@@ -26,5 +26,5 @@ async def test_workflow_must_pass_the_schema_and_the_check_of_the_operator(
     tmp_path, content, extra, passes
 ):
     fix = Fix(fixer="test", title="", reason="", changes=(Change(WORKFLOW, content),), check=())
-    checked = await sandbox.check(fix, repository(tmp_path, README="shop"), {}, extra, False)
+    checked = await sandbox.check(fix, repository(tmp_path, README="shop"), {}, extra, None)
     assert (checked.failed_before, checked.passed_after, checked.changes) == (True, passes, fix.changes)

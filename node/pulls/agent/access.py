@@ -1,0 +1,73 @@
+"""The variables and the network that a sandbox gets. A model's key stays in the node, which adds it to each request."""
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from aggregator.client.settings import trim
+from node.config import SetupError
+from node.config.schema import Pulls
+from node.config.values import Secret
+from node.pulls.agent.models import PROVIDER_URLS, LanguageModel, find_models
+from node.sandbox.network.gateway import Network
+from node.sandbox.network.models import NO_KEY, SHORTEST_KEY, ModelServer, name_route
+
+# Claude Code, Codex and other engines read these keys. If several keys of a provider are set, the first one is used.
+_ENGINE_KEYS = {
+    "anthropic": ("ANTHROPIC_AUTH_TOKEN", "ANTHROPIC_API_KEY", "CLAUDE_CODE_OAUTH_TOKEN"),
+    "openai": ("CODEX_API_KEY", "OPENAI_API_KEY"),
+}
+
+
+def plan_access(
+    config: Pulls, environment: Mapping[str, str], models: Sequence[LanguageModel] = ()
+) -> tuple[dict[str, str], Network | None]:
+    """`models` are those of the built-in agent, if it runs in this sandbox. None means that there is no network."""
+    variables = {name: environment[name] for name in config.environment if name in environment}
+    servers = dict[str, ModelServer]()
+    if config.engine:
+        servers |= _route_engine(variables)
+    elif config.model:
+        _remove_model_keys(variables, config, environment)
+    for role, model in zip(("MODEL", "FALLBACK"), models, strict=False):
+        url = model.url or PROVIDER_URLS.get(model.name.partition("/")[0], "")
+        if url:
+            servers[role.lower()] = ModelServer(url, model.key)
+        variables |= describe_model(role, model, name_route(role.lower()) if url else "")
+    return variables, Network(config.hosts, servers) if config.network else None
+
+
+def describe_model(role: str, model: LanguageModel, route: str) -> dict[str, str]:
+    """The variables for `Model` in `node/sandbox/agent.py`. The agent sends its requests to `route`."""
+    fields = {
+        "NAME": model.name,
+        "URL": re.sub("//[^/]*@", "//", model.url),
+        "ROUTE": route,
+        "PRICE": model.price,
+        "TIMEOUT": str(float(model.timeout)),
+        "TOKENS": str(model.tokens),
+    }
+    return {f"AGENT_{role}_{field}": value for field, value in fields.items()}
+
+
+def _route_engine(variables: dict[str, str]) -> dict[str, ModelServer]:
+    """Replace the keys in `variables`, and point the engine at the node. Returns the servers behind the node."""
+    servers = dict[str, ModelServer]()
+    for provider, key_names in _ENGINE_KEYS.items():
+        keys = {name: key for name in key_names if (key := trim(variables.get(name, "")))}
+        if not keys:
+            continue
+        url_names = f"{provider.upper()}_BASE_URL", f"{provider.upper()}_API_BASE"
+        url = next(filter(None, map(variables.get, url_names)), PROVIDER_URLS[provider])
+        servers[provider] = ModelServer(trim(url), Secret(next(iter(keys.values()))))
+        variables |= dict.fromkeys(keys, NO_KEY) | dict.fromkeys(url_names, name_route(provider))
+    return servers
+
+
+def _remove_model_keys(variables: dict[str, str], config: Pulls, environment: Mapping[str, str]) -> None:
+    """The operator may also have listed the variable that has the built-in agent's key."""
+    with suppress(SetupError):  # A fixer must run even if the agent has no key.
+        keys = [each.key.reveal() for each in find_models(config, environment)]
+        for name, value in variables.items():
+            if any(len(key) >= SHORTEST_KEY and key in value for key in keys):
+                variables[name] = NO_KEY

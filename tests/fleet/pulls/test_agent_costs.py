@@ -353,6 +353,12 @@ def test_only_a_request_that_may_have_reached_the_model_is_booked(attempt, statu
     assert (done.steps, done.cents, done.away is not None) == (len(statuses), cents, is_away)
 
 
+def test_overloaded_anthropic_is_away_and_costs_nothing(attempt):
+    done = attempt(*[reject(529, kind="overloaded_error")] * 4)
+    assert (done.cents, done.away) == ("0", "")
+    assert done.gave_up.endswith("its provider is overloaded, so wait, or set pulls.fallback_model")
+
+
 def test_reason_of_the_gateway_is_quoted(attempt):
     done = attempt(
         *[reject(503, kind="the model cannot be reached (timed out)")] * 4, models=[(LOCAL, "")]
@@ -407,6 +413,9 @@ def test_limit_on_the_answer_is_omitted_if_it_exceeds_the_context(attempt):
     too_long = reject(400, kind="This model's maximum context length is 2048 tokens")
     done = attempt(too_long, too_long, models=[(LOCAL, "")])
     assert (done.steps, done.cents) == (2, "0")
+    assert "raise the server's context size" in done.gave_up
+    done = attempt(*[reject(500, kind="Context size has been exceeded.")] * 5, models=[(LOCAL, "")])
+    assert (done.cents, done.away) == ("0", None)
     assert "raise the server's context size" in done.gave_up
 
 

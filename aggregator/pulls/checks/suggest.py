@@ -1,8 +1,7 @@
 """The check and the Python for a project whose operator has set none.
 
-The sandbox starts no `services:`, and it can reach this machine's ports. Tests that expect a database on `localhost`
-would use the real one, and might empty it. So such a job never becomes a check. Its repository gets no guessed check
-either, because a guess runs all tests.
+The sandbox starts no `services:`, so a job that has them never becomes a check. Its repository gets no guessed check
+either, because the tests that need a database would fail with and without a change, and could not notice a harmful one.
 """
 
 from collections.abc import Mapping, Sequence
@@ -67,7 +66,7 @@ def why_unsafe(files: Mapping[str, str], repository: str) -> str:
         return ""
     path, key = (code_span(brief(each)) for each in found)
     return (
-        f"the job {key} in {path} needs services, and its tests could use this machine's own database or cache. "
+        f"the job {key} in {path} needs services, which the sandbox does not start. "
         "Give the coding agent a check that needs no service: "
         f"`aggregator config set pulls.checks.{repository or 'OWNER/REPOSITORY'} 'COMMAND'`"
     )

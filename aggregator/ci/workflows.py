@@ -34,6 +34,11 @@ def as_list(value: Any) -> list[Any]:
     return cast("list[Any]", value) if isinstance(value, list) else []
 
 
+def list_words(value: Any) -> list[str]:
+    """Reads a key such as `needs`, which takes one text or a list of texts."""
+    return [str(each) for each in as_list(value) or [value] if each]
+
+
 class ParsedWorkflow:
     """The constructor and the methods raise `Unsuitable`.
 
@@ -54,6 +59,11 @@ class ParsedWorkflow:
         self._values = count()
         self.data = as_map(self._convert(self.root, ()))
         self.jobs = {key: as_map(job) for key, job in as_map(self.data.get("jobs")).items()}
+
+    @property
+    def events(self) -> dict[str, Any]:
+        """The filters of each event that starts the workflow."""
+        return as_map(self.data.get("on")) or dict.fromkeys(list_words(self.data.get("on")))
 
     def find_job(self, shown: str) -> str:
         """The key of the only job that GitHub would show under this name."""

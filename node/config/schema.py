@@ -404,9 +404,17 @@ class Pulls(Struct, frozen=True):
         'Directories that checks and the coding agent may read, such as "/opt/conda/envs/shop". Error text can steer '
         "the agent to publish their contents.",
     ] = ()
+    trusted_ci: Annotated[
+        tuple[Repository, ...],
+        "Repositories whose CI may run a coding agent's change without an approval, even with secrets, write "
+        "permissions or self-hosted runners.",
+    ] = ()
 
     def allows(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self.repositories)
+
+    def trusts_ci(self, repository: str) -> bool:
+        return repository.lower() in map(str.lower, self.trusted_ci)
 
     def check_of(self, repository: str) -> tuple[str, ...]:
         own = (line for name, line in self.checks.items() if name.lower() == repository.lower())

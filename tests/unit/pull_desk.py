@@ -42,6 +42,7 @@ from aggregator.pulls.calls import (
     Pulls,
     PushCommit,
     ReadChecks,
+    ReadCiFiles,
     ReadConflict,
     ReadPull,
     Review,
@@ -117,6 +118,8 @@ class PullGitHub(VirtualGitHub):
             case ListChecks(sha=sha):
                 results = enumerate(self.checks.get(sha, ()), 1)
                 return CommitChecks(tuple(CommitCheck(f"check {n}", each) for n, each in results))
+            case ReadCiFiles():
+                return {}
             case ListPullWorkflows():
                 return ()
             case ListReviews(number=number):

@@ -18,6 +18,7 @@ from aggregator.github.markers import has_event
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
 from aggregator.pulls.agent.explanation import adopt_explanation
+from aggregator.pulls.checks.exposure import HOW_TO_EXEMPT, PUSHING
 from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Checked, Checkout, Fix
@@ -82,6 +83,11 @@ def why_waiting(shared: SharedState, group: str, repository: str) -> str:
     return asked.why if asked and asked.why != approved else ""
 
 
+def waits_only_for_ci(why: str) -> bool:
+    """Whether `pulls.trusted_ci` can free a waiting change. Exposed CI is always the last of the reasons."""
+    return why.partition(", because ")[2].startswith(PUSHING)
+
+
 def find_waiting(shared: SharedState, repository: str, number: int) -> list[str]:
     """The groups with an open request in this issue or pull request."""
     return sorted(
@@ -127,9 +133,10 @@ def _write_request(proposal: Proposal, shown: ShownDiff) -> str:
     if proposal.fix.fixer == REVERT:
         subject = "The revert"
     again = " An earlier approval does not count for it." if shown.count > 1 else ""
+    exempt = f" {HOW_TO_EXEMPT}" if proposal.exposure else ""
     diff = proposal.shown or show_changes(proposal.checked, Checkout({}), is_own=False)
     return (
-        f"{subject} {shown.why}.{again} People with write access can also comment `/approve`."
+        f"{subject} {shown.why}.{again} People with write access can also comment `/approve`.{exempt}"
         f"{explain_for_approval(proposal.fix, proposal.checked)}\n\n"
         f"The approval holds only for this diff:\n\n{diff}"
     )

@@ -11,6 +11,7 @@ from aggregator.issues.task import DraftLimits, FilingTask
 from aggregator.issues.text.content import bundle
 from aggregator.knowledge.totals import Knowledge, Policy, known_brief, services_of
 from aggregator.pulls.calls import Pulls
+from aggregator.pulls.comments.approval import waits_only_for_ci
 from aggregator.pulls.comments.requests import bundle_of, issue_of, read_request, requested_groups
 from aggregator.pulls.proposing import copilot, restraint
 from aggregator.pulls.proposing.recurring import is_fixable, read_round
@@ -42,7 +43,9 @@ def count_room(
     return restraint.room(listed, own, login, limits)
 
 
-def due_groups(shared: SharedState, repository: str, seen: Collection[str], now: float) -> Iterator[str]:
+def due_groups(
+    shared: SharedState, repository: str, seen: Collection[str], now: float, trusts_ci: bool = False
+) -> Iterator[str]:
     """The groups that may get a pull request now. `seen`: those with an open issue."""
     records = restraint.records(shared, repository)
     numbers = {record.number for record in records.values() if record.state in restraint.OPEN}
@@ -58,7 +61,8 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
             continue  # merged errors are one bug, which gets one pull request
         record = records.get(group, PullRecord("none"))
         approved = record.why == shared.read(kinds.APPROVE, group, repository)
-        is_free = record.after not in numbers if record.after else approved
+        is_exempt = trusts_ci and waits_only_for_ci(record.why)
+        is_free = record.after not in numbers if record.after else approved or is_exempt
         if record.fixer in paused or is_revert(group) or not is_fixable(shared, group, repository):
             continue
         if record.state == "none" or (record.state == "waiting" and is_free):

@@ -34,7 +34,7 @@ def add_pulls(verbs: Verbs) -> None:
         "show what this machine has changed on GitHub, and who decided what",
     )
     for name, text, about in (
-        ("approve", "allow a fix that changes many files or protected files", "the name of the error"),
+        ("approve", "allow a fix that waits for an approval", "the name of the error"),
         (
             "reset",
             "look for a fix again, or re-enable a stopped fixer",

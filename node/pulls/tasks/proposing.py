@@ -12,7 +12,7 @@ import structlog
 from aggregator.base.reason import Reason
 from aggregator.base.text import brief
 from aggregator.base.times import DAY
-from aggregator.github.calls import Issue, RemoveLabel
+from aggregator.github.calls import Issue, RemoveLabel, Steps
 from aggregator.github.failures import Rejected
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
@@ -24,6 +24,7 @@ from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing import copilot
 from aggregator.pulls.proposing.bases import find_base
 from aggregator.pulls.proposing.choose import OUTAGE, choose, count_room, due_groups, why_paused
+from aggregator.pulls.proposing.exposed_ci import add_exposure
 from aggregator.pulls.proposing.propose import (
     MANUAL,
     NO_FIXER,
@@ -133,7 +134,7 @@ class Proposer:
         capped = [group for place, group in self._capped if place == repository]
         beyond = [group for place, group in self._beyond_share if place == repository]
         resting = {place for place, tried in self._tried.items() if elapsed - tried < AGAIN}
-        due = due_groups(self._shared, repository, seen, now)
+        due = due_groups(self._shared, repository, seen, now, self._tools.config.trusts_ci(repository))
         fresh = (
             group
             for group in due
@@ -200,8 +201,7 @@ class Proposer:
             why = why_paused(copilot.COPILOT, self._shared, repository, task.now)
             made = NoProposal(why, copilot.COPILOT, is_paused=True)
         if isinstance(made, Proposal):
-            fixer, protected = made.fix.fixer, self._tools.config.protected
-            steps = settle(made, listed, self._shared, protected, settings, self._retries[place])
+            fixer, steps = made.fix.fixer, self._propose(made, listed)
         elif made.why:
             await self._decline(task, made)
             return False
@@ -233,6 +233,16 @@ class Proposer:
         if MANUAL in issue.labels and record.state in ("draft", "waiting", "assigned"):
             await self._tools.perform(RemoveLabel(repository, issue.number, MANUAL))
         return record.number > 0
+
+    def _propose(self, proposal: Proposal, listed: Pulls) -> Steps[PullRecord | None]:
+        task, config = proposal.task, self._tools.config
+        proposal = yield from add_exposure(proposal, config.trusts_ci(task.repository))
+        retry = self._retries[task.repository, task.group]
+        return (
+            yield from settle(
+                proposal, listed, self._shared, config.protected, self._tools.filing, retry
+            )
+        )
 
     async def _postpone_all(self, repository: str, groups: list[str], why: str) -> None:
         """The files cannot be used, so these errors do not make the node download them again today."""

@@ -19,6 +19,7 @@ from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.following.follow import give_up, try_again, update
 from aggregator.pulls.proposing import budget
 from aggregator.pulls.proposing.choose import count_room
+from aggregator.pulls.proposing.exposed_ci import add_exposure
 from aggregator.pulls.proposing.propose import Proposal, hold_back, limit_paths, why_needs_approval
 from aggregator.pulls.proposing.restraint import OPEN, describe_limits
 from aggregator.pulls.reverts.reverted import NO_ROUND, is_revert
@@ -122,10 +123,15 @@ class RoundRunner:
             await self._drive(dialogue.end(f"Pushed {record.head} to #{record.number}.", is_pushed=True))
         elif running and record.state not in OPEN and record.attempt == running.attempt:
             raise Refusal(describe_end(record))
-        elif running and not dialogue.why_waiting:
+        elif running and not self._needs_approval():
             await self._continue(running, await self._read_pull())
         elif not running or await self._drop_outdated(running):
             await self._begin()
+
+    def _needs_approval(self) -> bool:
+        why = self._dialogue.why_waiting
+        is_exempt = self._tools.config.trusts_ci(self._repository) and approval.waits_only_for_ci(why)
+        return bool(why) and not is_exempt
 
     async def _drop_outdated(self, running: Round) -> bool:
         """New words replace a change that waits for an approval. Returns whether there are any."""
@@ -352,6 +358,8 @@ class RoundRunner:
         issue = await self._drive(try_ask(ReadIssue(task.repository, task.number)))
         revise = briefing.revise if briefing else None
         made = await tools.attempts.make(task, issue, tools.fixing(task.repository), files, red, revise)
+        if isinstance(made, Proposal):
+            made = await self._drive(add_exposure(made, tools.config.trusts_ci(task.repository)))
         if dialogue.conversation.running != running:  # another filer has ended this round
             raise NotSent(Reason.NOT_ELECTED)
         # A person who has asked gets the reason as an answer, and can ask again.

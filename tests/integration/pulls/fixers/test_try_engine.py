@@ -56,7 +56,8 @@ def run_engine(tmp_path, engine, *options, files=FILES, **variables):
 @pytest.mark.long
 @needs_sandbox
 def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
-    tried = json.loads(try_engine(tmp_path, REPAIR, "--json"))
+    files = FILES | {".github/workflows/gpu.yml": "on: push\njobs: {b: {runs-on: self-hosted}}"}
+    tried = json.loads(run_engine(tmp_path, REPAIR, "--json", files=files).stdout)
     assert "+RATES = {7: 1}" in tried["fix"]["diff"]
     assert tried["check"].endswith("python -m unittest")
     for kind, name in {
@@ -68,6 +69,7 @@ def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
         assert name in found
         assert name in tried["reason"]
     assert "test_dropped" in tried["approval"]
+    assert "`.github/workflows/gpu.yml`, which may use a self-hosted runner" in tried["approval"]
 
 
 @pytest.mark.long

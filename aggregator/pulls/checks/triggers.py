@@ -12,7 +12,7 @@ from aggregator.pulls.checks.expressions import Values, may_run
 
 # GitHub takes the workflow and the code for these events from a trusted branch, and not from the change.
 _TRUSTED_EVENTS = ("pull_request_target", "workflow_run")
-_PULL_EVENTS = ("pull_request", "pull_request_review", "pull_request_review_comment")
+_REVIEW_EVENTS = ("pull_request_review", "pull_request_review_comment")
 _PATTERN_PART = re.compile(r"\*\*/?|\[[\w.-]+\]|\\\W|.")
 _WILDCARDS = {"**/": "(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "?", "+": "+"}
 _MOST_WILDCARDS = 4  # A pattern with more wildcards could take very long to match.
@@ -47,13 +47,14 @@ def list_runs(workflow: ParsedWorkflow, push: Push) -> Iterator[Run]:
 
 
 def _describe_event(event: str, filters: Mapping[str, Any], push: Push) -> Values | None:
-    """Returns what is certain about the event, or None if the fix does not cause it."""
+    """Returns what is certain about the event, or None if the fix does not cause it.
+
+    GitHub ignores filters on `create` and on the events of reviews.
+    """
     pull = {"github.head_ref": push.branch, "github.event.pull_request.merged": "false"}
-    is_for_tags = filters.keys() & {"tags", "tags-ignore"} and not filters.keys() & {
-        "branches",
-        "branches-ignore",
-    }
-    if event in ("push", "create") and not is_for_tags and _admits(filters, push.branch):
+    if event == "create" or (
+        event == "push" and not _is_for_tags(filters) and _admits(filters, push.branch)
+    ):
         ref = f"refs/heads/{push.branch}"
         return {
             "github.ref": ref,
@@ -61,7 +62,7 @@ def _describe_event(event: str, filters: Mapping[str, Any], push: Push) -> Value
             "github.ref_name": push.branch,
             "github.ref_type": "branch",
         }
-    if event in _PULL_EVENTS and _admits(filters, push.base):
+    if event in _REVIEW_EVENTS or (event == "pull_request" and _admits(filters, push.base)):
         return pull | {
             "github.ref": "refs/pull/0/merge",
             "github.ref_name": "0/merge",
@@ -72,6 +73,11 @@ def _describe_event(event: str, filters: Mapping[str, Any], push: Push) -> Value
     if event == "workflow_run" and _admits(filters, push.branch):
         return {"github.event.workflow_run.head_branch": push.branch}
     return None
+
+
+def _is_for_tags(filters: Mapping[str, Any]) -> bool:
+    kinds = {name.removesuffix("-ignore") for name in filters}
+    return "tags" in kinds and "branches" not in kinds
 
 
 def _admits(filters: Mapping[str, Any], branch: str) -> bool:

@@ -3,6 +3,7 @@
 from functools import partial
 
 import pytest
+import trio
 from msgspec.structs import replace
 
 from aggregator.github.calls import Head
@@ -11,6 +12,7 @@ from aggregator.pulls.proposing.exposed_ci import add_exposure
 from node.tasks.perform import drive
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending
+from tests.integration.network_fleet import until
 from tests.integration.talker import DRAFT, ISSUE, Talker
 from tests.unit.factories import name
 from tests.unit.pull_desk import FIX, PullDesk, PullGitHub
@@ -99,6 +101,19 @@ async def test_trusted_ci_frees_a_change_that_waits_for_no_other_reason(node, pa
     assert node.record().state == state
     await node.ask("/approve", ISSUE)
     assert (await node.read(path), len(node.checked)) == ("changed", 1)
+
+
+@pytest.mark.long
+async def test_reload_frees_a_change_without_a_run_of_issues(node):
+    await node.push(EXPOSED, "main")
+    await node.work(1)
+    settings = node.pulls._settings
+    settings.environment["AGGREGATOR_PULLS_TRUSTED_CI"] = SHOP
+    settings.reload()
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(node.pulls.run)
+        await until(lambda: node.record().state == "draft")
+        nursery.cancel_scope.cancel()
 
 
 @pytest.mark.long

@@ -73,7 +73,8 @@ def test_job_is_exposed_by_a_secret_a_write_permission_or_its_runner(job, top, r
     ("on", "starts"),
     [
         (["schedule", "create"], True),
-        ("pull_request_review", True),
+        ({"create": {"tags": ["v*"]}}, True),
+        ({"pull_request_review": {"branches": ["release"]}}, True),
         (["release", "workflow_dispatch", "workflow_call", "merge_group"], False),
         ({"push": None}, True),
         ({"push": {"paths": ["docs/**"]}}, True),

@@ -1,8 +1,7 @@
 """The variables and the network that a sandbox gets. A model's key stays in the node, which adds it to each request."""
 
 import re
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Mapping, Sequence
 
 from aggregator.client.settings import trim
 from node.config import SetupError
@@ -24,11 +23,10 @@ def plan_access(
 ) -> tuple[dict[str, str], Network | None]:
     """`models` are those of the built-in agent, if it runs in this sandbox. None means that there is no network."""
     variables = {name: environment[name] for name in config.environment if name in environment}
-    servers = dict[str, ModelServer]()
-    if config.engine:
-        servers |= _route_engine(variables)
-    elif config.model:
-        _remove_model_keys(variables, config, environment)
+    servers = _route_engine(variables) if config.engine else {}
+    _remove_keys(
+        variables, [each.key for each in servers.values()] or _list_agent_keys(config, environment)
+    )
     for role, model in zip(("MODEL", "FALLBACK"), models, strict=False):
         url = model.url or PROVIDER_URLS.get(model.name.partition("/")[0], "")
         if url:
@@ -64,10 +62,16 @@ def _route_engine(variables: dict[str, str]) -> dict[str, ModelServer]:
     return servers
 
 
-def _remove_model_keys(variables: dict[str, str], config: Pulls, environment: Mapping[str, str]) -> None:
-    """The operator may also have listed the variable that has the built-in agent's key."""
-    with suppress(SetupError):  # A fixer must run even if the agent has no key.
-        keys = [each.key.reveal() for each in find_models(config, environment)]
-        for name, value in variables.items():
-            if any(len(key) >= SHORTEST_KEY and key in value for key in keys):
-                variables[name] = NO_KEY
+def _list_agent_keys(config: Pulls, environment: Mapping[str, str]) -> list[Secret]:
+    try:
+        return [each.key for each in find_models(config, environment)] if config.model else []
+    except SetupError:  # A fixer must run even if the agent has no key.
+        return []
+
+
+def _remove_keys(variables: dict[str, str], keys: Iterable[Secret]) -> None:
+    """The operator may have listed a model's key under any name."""
+    secrets = [key.reveal() for key in keys if len(key.reveal()) >= SHORTEST_KEY]
+    for name, value in variables.items():
+        if any(each in value for each in secrets):
+            variables[name] = NO_KEY

@@ -51,7 +51,8 @@ def test_agent_does_not_learn_the_password_of_its_server():
 )
 def test_engine_gets_the_address_of_the_node_instead_of_its_key(name, provider, url):
     address = f"{provider.upper()}_BASE_URL"
-    variables, servers = plan({name: KEY, "NPM_TOKEN": "other"}, engine=("repair",))
+    variables, servers = plan({name: KEY, "NPM_TOKEN": "other", "COPY": KEY}, engine=("repair",))
+    assert KEY not in repr(variables)
     assert (variables[name], variables[address], variables["NPM_TOKEN"]) == (
         "none",
         name_route(provider),

@@ -285,7 +285,7 @@ def _read(g: Github, repository: Repository, number: int) -> WireIssue | None:
 
 
 async def create_issue(session: Session, call: CreateIssue) -> Issue:
-    # The claim was won seconds ago and checked the repository. A second look would only cost time before the request.
+    # The claim was won seconds ago and checked the repository. Only `publish` looks again, because it limits the delay.
     repository = await session.writable(call.repository, 2 * FACTS_AGE)
 
     def create(_: Github) -> Issue:
@@ -294,7 +294,7 @@ async def create_issue(session: Session, call: CreateIssue) -> Issue:
         return issue_of(msgspec.convert(created.raw_data, WireIssue), call.repository)
 
     try:
-        return await session.client.write("create issue", create)
+        return await session.publish(call.repository, "create issue", create)
     except LabelRejected as failure:
         log.warning(
             "GitHub refused a label of a new issue", repository=call.repository, reason=failure.text
@@ -330,7 +330,7 @@ async def edit_issue(session: Session, call: EditIssue) -> None:
                 del change["duplicate_issue_id"]
                 send(g, "PATCH", url, change)
 
-    await session.client.write("edit issue", edit)
+    await session.publish(call.repository, "edit issue", edit)
 
 
 async def add_comment(session: Session, call: AddComment) -> None:
@@ -373,7 +373,7 @@ async def change_part(
         with about_issue(call.number):
             send(g, method, url, content)
 
-    await session.client.write(call.action, change)
+    await session.publish(call.repository, call.action, change)
 
 
 async def list_comments(session: Session, call: ListComments) -> tuple[Comment, ...]:

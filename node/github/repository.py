@@ -1,7 +1,8 @@
 """The repositories: their present names, whether this node may write there, and who else may.
 
-Every write checks its repository here first, with an answer that is at most `FACTS_AGE` old. So a repository that was
-made public since is not written to, unless it is allowed by name. Reads use the answer of any age.
+Every write checks its repository here first, with an answer that is at most `FACTS_AGE` old. A write that contains
+error text checks again in its turn, so that it never reaches a repository that became public five seconds ago, unless
+that repository is allowed by name. Reads use the answer of any age.
 """
 
 import re
@@ -20,13 +21,14 @@ from github.Repository import Repository
 
 from aggregator.base.reason import Reason
 from aggregator.github.calls import ReadRights, Rights
-from aggregator.github.failures import Rejected
+from aggregator.github.failures import NotSent, Rejected
 from aggregator.issues.text.source import Tree
 from node.clock import Clock
-from node.github.client import GitHubClient, Lane, get
-from node.github.errors import Moved
+from node.github.client import START, GitHubClient, Lane, get
+from node.github.errors import Moved, failure_of
 
 FACTS_AGE = 300.0  # seconds
+PUBLISHING_AGE = 3.0  # seconds; the pause between two writes adds another second
 REFUSAL_AGE = 5.0  # seconds; far below `FACTS_AGE`, so that a repair is noticed soon
 DOWNLOADS = 16  # logs and archives at a time; further ones wait
 NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]*)/(?!\.{1,2}$)[A-Za-z0-9_.-]{1,100}")
@@ -127,18 +129,52 @@ class Session:
 
     async def writable(self, name: str, age: float = FACTS_AGE) -> Repository:
         """As `readable`, but raises Rejected if this node does not write there."""
-        allowed = name.lower() in {each.lower() for each in self._public()}
+        allowed = self._may_be_public(name)
         repository = await self.readable(name, age)
         if RepositoryFacts.read(repository).refusal(allowed):
             repository = await self.readable(name, REFUSAL_AGE)
-        reason = RepositoryFacts.read(repository).refusal(allowed)
-        if reason is not None:
-            raise Rejected(reason, f"{name}: {REMEDIES[reason]}")
+        _require_writable(name, repository, allowed)
         return repository
+
+    async def publish[T](self, name: str, action: str, act: Callable[[Github], T]) -> T:
+        """As `GitHubClient.write`, for a write that may contain error text. Call `writable` first.
+
+        The check shares the write's turn, because a write may wait for seconds behind other calls.
+        """
+        if self._may_be_public(name):
+            return await self.client.write(action, act)
+        repository = await self.readable(name)
+
+        def check_and_act(g: Github) -> T:
+            if self.clock.elapsed() - self._read_at[name.lower()] > PUBLISHING_AGE:
+                self._refresh_before_write(name, repository)
+            _require_writable(name, self._known.get(name.lower(), repository), allowed=False)
+            return act(g)
+
+        return await self.client.write(action, check_and_act)
+
+    def _refresh_before_write(self, name: str, repository: Repository) -> None:
+        """Blocks. Raises NotSent and Rejected, but never Unsure, because the write has not been sent."""
+        began = self.clock.elapsed()
+        try:
+            repository.update()
+        except Exception as error:
+            raise failure_of(error, write=False, now=self.clock.now()) from None
+        self._known[name.lower()], self._read_at[name.lower()] = repository, began
+        if self.clock.elapsed() - began > START:  # The claim of a new issue must not expire meanwhile.
+            raise NotSent(Reason.GITHUB_AWAY, f"GitHub took more than {START:.0f} seconds to answer")
+
+    def _may_be_public(self, name: str) -> bool:
+        return name.lower() in {each.lower() for each in self._public()}
 
     def forget_repositories(self) -> None:
         """Look again at the next call: one of them was renamed."""
         self._known.clear()
+
+
+def _require_writable(name: str, repository: Repository, allowed: bool) -> None:
+    if reason := RepositoryFacts.read(repository).refusal(allowed):
+        raise Rejected(reason, f"{name}: {REMEDIES[reason]}")
 
 
 def _load(g: Github, name: str) -> Repository:

@@ -17,7 +17,7 @@ from aggregator.pulls.calls import PushCommit
 from node.github.claims import AUTHOR, create_object
 from node.github.client import get, send
 from node.github.errors import says, text_of
-from node.github.repository import Session
+from node.github.repository import PUBLISHING_AGE, Session
 from node.github.token import TokenKind
 from node.pulls.github.files import prepare_changes
 from node.pulls.github.trees import find_changed, find_fork, read_tree
@@ -29,7 +29,7 @@ RULES = ("reference update failed", "rule violation", "protected branch")  # in 
 
 async def push_commit(session: Session, call: PushCommit) -> str:
     """Base, trees, commits, branch. Only the last request changes anything, and GitHub does it atomically."""
-    repository = await session.writable(call.repository)
+    repository = await session.writable(call.repository, PUBLISHING_AGE)
     base_tree, changes = await prepare_changes(session, call)
     files = [
         {
@@ -64,7 +64,9 @@ async def push_commit(session: Session, call: PushCommit) -> str:
         sha = await session.client.read(create)
         if sha == call.previous:
             return sha
-        return await session.client.write(call.action, lambda g: _move_branch(g, repository, call, sha))
+        return await session.publish(
+            call.repository, call.action, lambda g: _move_branch(g, repository, call, sha)
+        )
     except Rejected as failure:
         is_denied = failure.reason in (Reason.FORBIDDEN, Reason.REPOSITORY_MISSING)
         if is_denied and any(each.path.startswith(".github/workflows/") for each in call.changes):

@@ -23,6 +23,7 @@ from aggregator.github.calls import (
 )
 from aggregator.github.failures import NotSent, Rejected, Unsure
 from aggregator.issues.task import OWN_LABEL
+from aggregator.pulls.calls import AssignCopilot, CreatePull, PushCommit
 from node.github.errors import about_moved_issue
 from tests.integration.github_world import SHOP, World, github_world
 
@@ -110,16 +111,51 @@ async def test_an_issue_that_github_does_not_accept_is_rejected(
 
 @pytest.mark.long
 async def test_repository_that_has_become_public_is_no_longer_written_to(world: World) -> None:
-    github = world.github()
-    await github.perform(CREATE)
+    await filed(world)
+    calls: list[Call[Any]] = [
+        CREATE,
+        EditIssue(SHOP, 1, body="b"),
+        AddComment(SHOP, 1, "c"),
+        CreatePull(SHOP, "Fix", "", "fix", "main"),
+        PushCommit(SHOP, "fix", "0" * 40, "", (), "Fix", 0),
+        AssignCopilot(SHOP, 1, "Fix it."),
+    ]
+    clients = [world.github() for _ in calls]
+    for github in clients:
+        await github.facts(SHOP)
     await world.control("PATCH", f"/repositories/{SHOP}", private=False)
-    world.clock.ahead += 1_000
-    calls: list[Call[Any]] = [CREATE, EditIssue(SHOP, 1, body="b"), AddComment(SHOP, 1, "c")]
-    for call in calls:
+    world.clock.ahead += 4
+    for github, call in zip(clients, calls, strict=True):
         with pytest.raises(Rejected) as caught:
             await github.perform(call)
         assert caught.value.reason is Reason.REPOSITORY_PUBLIC
     assert len(await world.asked("POST")) == 1
+
+
+@pytest.mark.long
+async def test_listed_repository_needs_no_further_look_before_a_write(world: World) -> None:
+    github = world.github(allowed=frozenset({SHOP}))
+    await github.facts(SHOP)
+    world.clock.ahead += 4
+    await github.perform(CREATE)
+    assert len(await world.asked("GET", SHOP)) == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seconds", [None, 11])
+async def test_issue_is_surely_not_sent_if_the_last_look_fails_or_is_slow(world, monkeypatch, seconds):
+    def update(_):
+        if seconds is None:
+            raise GithubException(502)
+        world.clock.ahead += seconds
+
+    github = world.github()
+    await github.facts(SHOP)
+    world.clock.ahead += 4
+    monkeypatch.setattr("github.Repository.Repository.update", update)
+    with pytest.raises(NotSent):
+        await github.perform(CREATE)
+    assert await world.asked("POST") == []
 
 
 @pytest.mark.long

@@ -7,16 +7,20 @@ import pytest
 from aggregator.base.reason import Reason
 from aggregator.github.markers import issue_marker
 from aggregator.issues.task import OWN_LABEL
+from node.github.repository import FACTS_AGE
 from tests.github.acts import issues
 from tests.integration.filing_process import KEY, LOGIN, started
 from tests.integration.github_world import SHOP, World, github_world
 from tests.unit.factories import name
 
 DAY = 86_400.0  # seconds
+PUBLISHING_AGE = "node.github.repository.PUBLISHING_AGE"
 
 
 @pytest.fixture
-async def world() -> AsyncGenerator[World]:
+async def world(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[World]:
+    # Otherwise the speed of this machine would decide how often the node asks whether the repository is private.
+    monkeypatch.setattr(PUBLISHING_AGE, FACTS_AGE)
     async with github_world() as made:
         yield made
 
@@ -112,3 +116,14 @@ async def test_issues_that_another_account_of_the_fleet_created_cost_no_request_
     before = await requests(world)
     await process.file()
     assert await requests(world) - before == 1
+
+
+@pytest.mark.long
+async def test_asking_whether_the_repository_is_private_costs_one_request_per_issue(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(PUBLISHING_AGE, -1)  # Every answer is too old.
+    process = started(world)
+    await process.file([1, 2, 3])
+    await process.file()
+    assert len(await world.asked("GET", SHOP)) == 1 + 3

@@ -149,6 +149,10 @@ begin() {
     if command -v systemctl >/dev/null; then sh tools/watcher.sh start; fi
     if [ -d /run/systemd/system ]; then
         systemctl daemon-reload
+        if [ -S /run/error-aggregator/sandbox.sock ]; then # Up to 0.32.0, the socket was in the directory that containers mount.
+            systemctl try-restart error-aggregator-sandbox.socket
+            rm -f /run/error-aggregator/sandbox.sock
+        fi
         restart
         systemctl try-restart $WEB $KERNEL
     fi

@@ -44,7 +44,12 @@ def check_read_only(loaded: Loaded, environment: Mapping[str, str]) -> list[Find
         return [problem(_CHECK, found, remedy)]
     if missing := [each for each in directories if not os.path.isdir(each)]:
         return [
-            problem(_CHECK, "is no directory", "create it, or correct pulls.read_only", each)
+            problem(
+                _CHECK,
+                "is no directory that this account can reach",
+                "create it, open the directories above it, or correct pulls.read_only",
+                each,
+            )
             for each in missing
         ]
     look = ("sh", "-c", _LOOK, "sh", *directories)
@@ -52,6 +57,9 @@ def check_read_only(loaded: Loaded, environment: Mapping[str, str]) -> list[Find
     try:
         output = trio.run(run_without_repository, fix, dict[str, str](), None)
     except start.SandboxError as error:
+        found, _, remedy = str(error).partition(": ")
+        if found.startswith("pulls.read_only"):
+            return [problem(_CHECK, found, remedy)]
         return [unknown(_CHECK, f"the sandbox did not start: {error}")]
     states = dict(zip(directories, output.split(), strict=False))
     hidden = [each for each in directories if states.get(each) == "hidden"]

@@ -17,7 +17,7 @@ from aggregator.pulls.checks.comparison import CheckRun
 from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.fix import Change, Checked, Fix, Load
 from aggregator.pulls.fixers.engine import ENGINE
-from node.sandbox.start import SandboxError
+from node.sandbox.start import SandboxError, SandboxSetupError
 
 MIB = 1024**2
 MAX_ANSWER = 16 * MIB
@@ -83,7 +83,10 @@ class Connection:
             raise EOFError from None
         descriptors = [each for *_, data in passed for each in array("i", data)]
         listeners = [opened.enter_context(trio.socket.socket(fileno=each)) for each in descriptors]
-        answer = decode_answer(first + await self._receive())
+        try:
+            answer = decode_answer(first + await self._receive())
+        except SandboxError as error:
+            raise SandboxSetupError(str(error)) from None
         self.lacks_python, self.other_python = answer.lacks_python, answer.other_python
         return list(map(trio.SocketListener, listeners))
 

@@ -106,6 +106,10 @@ runuser -u error-aggregator -- "$PYTHON" /src/tests/machine/sandbox.py || fail "
 await 'systemctl list-units --all --no-legend "error-aggregator-sandbox@*" | wc -l' 0
 await 'pgrep -c sleep' 0
 
+say "root in a container that mounts the sockets finds only those for reports"
+[ "$(find /run/error-aggregator -type s | sort | xargs)" = "/run/error-aggregator/datagram.sock $SOCKET" ] ||
+    fail "another socket is in the mounted directory"
+
 say "systemd keeps the port for Sentry SDKs: nobody else gets it, and an event starts the node"
 key=$(aggregator enable --sentry | sed -n 's|^SENTRY_DSN=http://\([0-9a-f]*\)@.*|\1|p')
 systemctl stop error-aggregator.service 2>/dev/null
@@ -125,6 +129,11 @@ old=/usr/local/lib/error-aggregator.old
 total=$(counted load)
 touch /usr/local/lib/error-aggregator/first
 sh /src/tools/watcher.sh remove # as in a release without it
+sed -i 's|^ListenStream=.*|ListenStream=/run/error-aggregator/sandbox.sock|' \
+    /usr/local/lib/systemd/system/error-aggregator-sandbox.socket # as in 0.32.0
+systemctl stop error-aggregator-sandbox.socket
+systemctl daemon-reload
+systemctl start error-aggregator-sandbox.socket
 cp /etc/error-aggregator/config.toml /root/config.toml
 echo 'nonsense = 1' >>/etc/error-aggregator/config.toml
 make --no-print-directory -C /src install WHEELS=/dist/wheels && fail "the failed start was not noticed"
@@ -132,6 +141,8 @@ make --no-print-directory -C /src install WHEELS=/dist/wheels && fail "the faile
 cp /root/config.toml /etc/error-aggregator/config.toml
 make --no-print-directory -C /src install WHEELS=/dist/wheels
 [ ! -e $old ] || fail "the previous program is still there"
+[ ! -e /run/error-aggregator/sandbox.sock ] || fail "the old socket of the sandbox is left"
+[ -S /run/error-aggregator-sandbox.sock ] || fail "the socket of the sandbox has not moved"
 await 'counted load' "$total"
 restarting worker
 break_service worker 2
@@ -164,6 +175,7 @@ userdel --remove dora
 say "uninstall"
 make --no-print-directory -C /src uninstall
 [ ! -e /run/error-aggregator-journal ] || fail "the journal's directory is left"
+[ ! -e /run/error-aggregator-sandbox.sock ] || fail "the socket of the sandbox is left"
 [ ! -e /run/error-aggregator ] || fail "/run/error-aggregator is left"
 find / -xdev \( -path /proc -o -path /sys -o -path /src -o -path /dist -o -path /tmp -o -path /var/log \) -prune -o \
     -name '*error-aggregator*' -print | sort | tee /tmp/left

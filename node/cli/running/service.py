@@ -21,6 +21,8 @@ WATCHER_STATE = Path("/var/lib/error-aggregator-units")
 # The kernel's unit has a dynamic user, so its state directory is a link to this private directory.
 KERNEL_STATE = Path("/var/lib/private/error-aggregator-kernel")
 CONF = "error-aggregator.conf"
+# Up to 0.32.0, the socket was in the directory that containers mount.
+_OLD_SANDBOX_SOCKET = Path("/run/error-aggregator/sandbox.sock")
 
 
 def install(cli: Cli, user: bool = False) -> Answer:
@@ -48,6 +50,9 @@ def install(cli: Cli, user: bool = False) -> Answer:
         run_program("systemd-tmpfiles", "--create", CONF)
     if _is_running(cli, user):
         systemctl(user, "daemon-reload")
+        if not user and _OLD_SANDBOX_SOCKET.exists():
+            systemctl(user, "try-restart", "error-aggregator-sandbox.socket")
+            _OLD_SANDBOX_SOCKET.unlink(missing_ok=True)
     if is_any_enabled(find_folder(cli, user)):
         _start_watcher(cli, user)
     command = "systemctl --user" if user else "sudo systemctl"

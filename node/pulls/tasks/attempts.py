@@ -206,7 +206,11 @@ class Attempts:
         # If the node dies during this attempt, the model may have been paid, so the error must wait for a day.
         await run(forget_absence(shared, group, repository))
         await run(budget.record_run(shared, group, repository, fixing.cost, now))
-        proposal = await self._check(attempt, fix)
+        try:
+            proposal = await self._check(attempt, fix)
+        except SetupError:  # The agent has not started.
+            await run(budget.correct_run(shared, group, repository, now, None))
+            raise
         if why := truncate(redact_public(proposal.checked.cannot_run), WHY_BYTES):
             await run(budget.correct_run(shared, group, repository, now, None))
             await run(broken_check.record_check(shared, repository, replace(this, why=why)))

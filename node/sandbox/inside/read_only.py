@@ -1,8 +1,31 @@
 """Lets a check use the caches and environments in `pulls.read_only`."""
 
 import contextlib
+import os
 from collections.abc import Iterator
 from pathlib import Path
+
+from node.sandbox.inside.programs import Refused
+
+# A name as common as `config.json` counts only in the directory of its tool.
+_CREDENTIAL_FILES = (
+    "token", "stored_tokens", "credentials", "credentials.json", "credentials.toml", ".credentials.json", "auth.json",
+    "kaggle.json", "application_default_credentials.json", "credentials.db", "rclone.conf", "id_rsa", "id_ecdsa",
+    "id_ed25519", ".env", ".netrc", ".npmrc", ".pypirc", ".pgpass", ".git-credentials", ".vault-token",
+    ".docker/config.json", ".kube/config", "gh/hosts.yml",
+)  # fmt: skip
+
+
+def refuse_credentials(directories: list[str]) -> None:
+    """Raises `Refused`. The runner looks for these files, because the service cannot see home directories."""
+    for directory in directories:
+        for pattern in _CREDENTIAL_FILES:
+            file = Path(directory, os.path.basename(pattern))
+            if file.match(pattern) and os.path.isfile(file):
+                raise Refused(
+                    f"pulls.read_only cannot list {directory}, because its file {file.name} may hold credentials: "
+                    "list only the subdirectories that checks need, or move that file"
+                )
 
 
 def link_caches(directories: list[str], cache: str) -> None:

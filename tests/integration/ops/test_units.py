@@ -15,6 +15,7 @@ from node.cluster import gossip
 from node.cluster.network import host, network
 from node.github import client as github
 from node.ingest import service
+from node.sandbox.start import SOCKET
 from tests.needs import needs_root
 
 ROOT = Path(__file__).parents[3]
@@ -239,3 +240,8 @@ def test_changed_configuration_survives_upgrade_and_removal(installed: Installed
     assert all(
         place in output for place in ("/etc/error-aggregator", "/var/lib/error-aggregator", "/var/spool")
     )
+
+
+def test_sandbox_listens_where_the_node_looks_and_no_container_does():
+    assert f"ListenStream={SOCKET}\n" in (ROOT / "systemd/error-aggregator-sandbox.socket").read_text()
+    assert not SOCKET.is_relative_to("/run/error-aggregator")

@@ -4,9 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.pulls.fix import Checked
+from aggregator.pulls.proposing.propose import MANUAL
 from node.config.load import ConfigError, convert
 from node.config.schema import SETTINGS, Pulls
 from node.pulls.doctor import check_agent_checks, check_pulls
+from node.sandbox.start import SandboxSetupError
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending
 from tests.integration.ops.test_doctor import FILING, make_case
@@ -22,6 +24,8 @@ async def node(tmp_path):
 
         async def check(*_):
             made.booked_at_start.append(booked(made))
+            if isinstance(made.result, Exception):
+                raise made.result
             return made.result
 
         made.check, made.booked_at_start = check, []
@@ -60,6 +64,19 @@ async def test_check_that_cannot_run_costs_nothing_and_is_tried_once_for_all_err
         assert node.record(number).state == "none"
     assert BROKEN.cannot_run in ask_doctor(node)[0].found
     assert ask_doctor(node, check=("tox",)) == []
+
+
+@pytest.mark.long
+async def test_refusal_of_the_sandbox_costs_nothing_and_is_tried_again_after_a_day(node):
+    node.result = SandboxSetupError("pulls.read_only cannot list /data")
+    await node.work(1)
+    assert (node.booked_at_start, booked(node)) == ([[100]], [])
+    assert "cannot list /data" in (await node.answers())[0]
+    node.result = CHECKED
+    node.clock.ahead += 86_401
+    await node.work()
+    assert node.record().state == "draft"
+    assert MANUAL not in (await node.world.issues())[0]["labels"]
 
 
 @pytest.mark.parametrize("way", ["check", "read_only", "comment"])

@@ -10,7 +10,9 @@ from node.pulls.doctor_read_only import _write_drop_in
 from node.pulls.tasks.fixing import _names_own_environment
 from node.sandbox.check import choose_version
 from node.sandbox.hidden_programs import explain_hidden
-from node.sandbox.inside.read_only import list_import_roots
+from node.sandbox.inside.programs import Refused
+from node.sandbox.inside.read_only import list_import_roots, refuse_credentials
+from node.sandbox.start import _mount_read_only
 
 
 @pytest.fixture
@@ -166,3 +168,35 @@ async def test_each_version_that_a_fixer_tries_gets_the_directories_and_the_othe
     fix = Fix(**blank, resolver=resolver, read_only={"/opt/env": "/opt/env"}, other_pythons=("3.12",))
     await choose_version(fix, run)
     assert tried == [(fix.read_only, fix.other_pythons)] * 3
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "huggingface/token",
+        "shop/.env",
+        ".aws/credentials",
+        ".cargo/credentials.toml",
+        ".docker/config.json",
+    ],
+)
+def test_directory_with_a_credential_file_is_refused(tmp_path, name):
+    file = tmp_path / name
+    file.parent.mkdir()
+    file.write_text("secret")
+    with pytest.raises(Refused, match=f"cannot list {file.parent}, because its file {file.name} "):
+        refuse_credentials(["/absent", str(file.parent)])
+
+
+def test_ordinary_directories_hold_no_credential_file(tmp_path):
+    names = "model/tokenizer.json model/config.json model/tokens.txt bin/env data/token/a shop/.env/pyvenv.cfg"
+    for name in names.split():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text("text")
+    refuse_credentials([str(each) for each in tmp_path.rglob("*") if each.is_dir()])
+
+
+def test_bubblewrap_gets_no_directory_that_it_cannot_reach(tmp_path):
+    """It tolerates a missing directory, but no other error, such as a closed parent or this loop."""
+    (loop := tmp_path / "loop").symlink_to(loop)
+    assert _mount_read_only({str(loop): str(loop)}) == []

@@ -5,7 +5,6 @@ import dataclasses
 import math
 import socket
 from collections.abc import Callable
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import structlog
@@ -18,7 +17,7 @@ from node.config.live import LiveSettings
 from node.config.schema import value_of
 from node.http_server import HttpServer
 from node.ingest.sentry import SentryReceiver
-from node.ingest.sockets import CONTROL_MODE, Bound, Passed, bind, bind_loopback, bind_port
+from node.ingest.sockets import Bound, Passed, bind_control, bind_loopback, bind_port
 
 if TYPE_CHECKING:
     from starlette.applications import Starlette
@@ -53,32 +52,32 @@ async def serve_control(
     metrics: CommonMetrics,
 ) -> None:
     """Start to answer on the control socket, and on the port for metrics if there is one."""
-    await nursery.start(serve_socket, passed.get("control"), paths.control, control)
+    await nursery.start(serve_socket, passed.get("control"), paths, control)
     if address := settings.local.config.control.metrics:
         await nursery.start(serve_port, address, metrics)
 
 
 async def serve_socket(
     passed: Bound | None,
-    path: Path,
+    paths: Places,
     control: Starlette,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Answer on the control socket. Raises `SocketError` before it has started."""
     from node.api.server import serve  # A light node starts without it.
 
-    with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
+    with contextlib.closing(passed or bind_control(paths)) as bound:
         await serve(bound.socket, control, task_status)
 
 
 async def serve_socket_on_demand(
     passed: Bound | None,
-    path: Path,
+    paths: Places,
     load: Callable[[], Serve],
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Like `serve_socket`, but it calls `load` for the first client."""
-    with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
+    with contextlib.closing(passed or bind_control(paths)) as bound:
         await serve_on_demand(bound.socket, load, task_status)
 
 

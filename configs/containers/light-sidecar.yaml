@@ -52,7 +52,7 @@ spec:
         - name: crawler
           image: crawler:1.4.2
           securityContext:
-            runAsUser: 10001              # root could also control the node
+            runAsUser: 10001
             runAsGroup: 10001
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}

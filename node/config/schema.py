@@ -121,7 +121,8 @@ class Control(Struct, frozen=True):
 
     socket: Annotated[
         Text,
-        "Path of the control socket. If empty, it is control.sock in the directory of `ingest.socket`.",
+        "Path of the control socket. If empty, it is control.sock in the directory of `ingest.socket`. "
+        "Containers mount that directory, so a path in it is a symbolic link into `node.directory`.",
     ] = ""
     metrics: Annotated[
         LoopbackPort,

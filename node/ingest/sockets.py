@@ -3,6 +3,9 @@
 A socket is bound under a hidden name, gets its mode and group, and is then renamed. So nobody can connect before it is
 protected. It replaces the socket of a dead program, but never that of a living one. A lock file beside it keeps a
 second node away, and any other program is noticed because it answers.
+
+Containers mount the directory of the sockets, and root in a container ignores their modes. So the control socket is in
+the state directory, and its usual path is a symbolic link, which leads nowhere in a container.
 """
 
 import contextlib
@@ -18,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from node.config import SetupError
+from node.config import Places, SetupError
 from node.config.values import LAST_PORT
 from node.identity import user_behind
 
@@ -49,12 +52,15 @@ class Bound:
     socket: socket.socket
     path: Path
     lock: int | None  # of a socket that is ours; None: somebody else looks after it
+    target: Path | None = None  # the socket's file, if `path` is a link
 
     def close(self) -> None:
         """Close the socket, and remove its file if it is ours."""
         self.socket.close()
         if self.lock is not None:
             self.path.unlink(missing_ok=True)
+            if self.target:
+                self.target.unlink(missing_ok=True)
             os.close(self.lock)
             self.lock = None
 
@@ -63,8 +69,21 @@ Passed = Mapping[str, Bound]  # sockets that others bound, by what they are for
 NOTHING: Passed = {}
 
 
-def bind(path: Path, kind: socket.SocketKind, mode: int, group: str = "") -> Bound:
-    """A non-blocking socket at `path`; a stream socket listens. Raises `SocketError`."""
+def bind_control(paths: Places) -> Bound:
+    """The control socket. The caller holds the lock of the state directory. Raises `SocketError`."""
+    mounted = paths.ingest.parent
+    can_hide = paths.control.is_relative_to(mounted) and not paths.directory.is_relative_to(mounted)
+    target = paths.directory / "control.sock" if can_hide else None
+    return bind(paths.control, socket.SOCK_STREAM, CONTROL_MODE, target=target)
+
+
+def bind(
+    path: Path, kind: socket.SocketKind, mode: int, group: str = "", target: Path | None = None
+) -> Bound:
+    """A non-blocking socket at `path`; a stream socket listens. Raises `SocketError`.
+
+    With `target`, the socket replaces that file, and `path` is a symbolic link to it.
+    """
     if len(str(path)) > PATH_CHARS:
         raise SocketError(
             f"{path}: the path is too long for a socket: choose one of at most {PATH_CHARS} characters"
@@ -81,7 +100,11 @@ def bind(path: Path, kind: socket.SocketKind, mode: int, group: str = "") -> Bou
             hidden.unlink(missing_ok=True)
             before = os.umask(0o177)
             try:
-                sock.bind(str(hidden))
+                if target:
+                    _bind_in_state_directory(sock, target)
+                    hidden.symlink_to(target)
+                else:
+                    sock.bind(str(hidden))
             finally:
                 os.umask(before)
             if group:
@@ -98,7 +121,20 @@ def bind(path: Path, kind: socket.SocketKind, mode: int, group: str = "") -> Bou
             )
             raise SocketError(f"{path}: cannot listen ({error.strerror or error}): {remedy}") from None
         undo.pop_all()
-        return Bound(sock, path, lock)
+        return Bound(sock, path, lock, target)
+
+
+def _bind_in_state_directory(sock: socket.socket, path: Path) -> None:
+    """The directory's own path may be too long for a socket, so a descriptor stands for it."""
+    directory = os.open(path.parent, os.O_PATH)
+    try:
+        path.unlink(missing_ok=True)
+        sock.bind(f"/proc/self/fd/{directory}/{path.name}")
+    except OSError as error:
+        remedy = "set control.socket to a path outside the directory of ingest.socket"
+        raise SocketError(f"{path}: cannot listen ({error.strerror}): {remedy}") from None
+    finally:
+        os.close(directory)
 
 
 def adopt(sock: socket.socket, path: Path) -> Bound:
@@ -188,7 +224,7 @@ def _lock(path: Path) -> int:
 def _check_free(path: Path, kind: socket.SocketKind) -> None:
     """Raise `SocketError` unless nothing is at `path`, or the socket of a dead program."""
     try:
-        if not stat.S_ISSOCK(path.lstat().st_mode):
+        if not stat.S_ISSOCK(path.stat().st_mode):
             raise SocketError(f"{path}: this file is not a socket: remove it, or choose another path")
     except FileNotFoundError:
         return

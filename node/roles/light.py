@@ -82,7 +82,7 @@ async def run_role(
         nursery.start_soon(eraser.run)
         nursery.start_soon(keeper.run)
         load = partial(_load_control_server, services, paths)
-        await nursery.start(serve_socket_on_demand, passed.get("control"), paths.control, load)
+        await nursery.start(serve_socket_on_demand, passed.get("control"), paths, load)
         if config.control.metrics:
             await nursery.start(_serve_metrics, services, config.control.metrics)
         await start_backlog(nursery, sentry.backlog, paths, services.context.peer)

@@ -123,7 +123,7 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
 
 def belongs_to_other_user(cli: Cli, error: Unreachable | Refused) -> bool:
     """Whether another user runs the node of this machine, and this user never had one."""
-    is_foreign = isinstance(error, Forbidden) or os.path.exists(SYSTEM_CONTROL)
+    is_foreign = isinstance(error, Forbidden) or os.path.lexists(SYSTEM_CONTROL)
     return is_foreign and os.geteuid() != 0 and not cli.places.directory.exists()
 
 

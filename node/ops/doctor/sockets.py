@@ -39,7 +39,7 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
     path: Path = getattr(case.places, role)
     about = str(path)
     try:
-        seen = path.lstat()
+        seen = path.stat()
     except PermissionError as error:
         return no_access("socket", error, path)
     except OSError:

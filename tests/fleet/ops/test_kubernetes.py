@@ -84,9 +84,8 @@ def test_schemas_refuse_a_misspelled_field_and_a_wrong_type():
 
 
 def wait_control(pod):
-    run = pod.directory / "image" / "run"
     wait_for(lambda: pod.run("test", "-S", "/run/error-aggregator/ingest.sock").returncode == 0)
-    return Patient(run / "control.sock")
+    return Patient(pod.directory / "volumes/data/state/control.sock")
 
 
 @pytest.mark.long
@@ -112,6 +111,9 @@ def test_pods_found_a_fleet_that_gets_the_last_error_of_a_job(tmp_path_factory):
         job = Pod(cluster, *read_manifests("light-sidecar.yaml"), "crawler-x7").start()
         wait_for(lambda: job.run(*job.node["startupProbe"]["exec"]["command"]).returncode == 0)
         job.run(sys.executable, "-c", WORKER, container=job.spec["containers"][0])
+        is_socket = ("test", "-S", "/aggregator/run/control.sock")
+        wait_for(lambda: job.run(*is_socket).returncode == 0)
+        assert job.run(*is_socket, container=job.spec["containers"][0]).returncode == 1
         job.stop()
         assert [row.count for row in control.errors()] == [1]
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import os
 import re
 import socket
 import stat
@@ -25,10 +26,10 @@ from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import decode as decode_sent
 from node.ingest.messages import decode_json
 from node.ingest.sessions import Sessions
-from node.ingest.sockets import SocketError, bind
+from node.ingest.sockets import SocketError, bind, bind_control
 from node.store import Operation, StoreError, Trouble, open_store
 from node.store.store import find_sessions, newest_samples
-from tests.integration.kit import NOW, FakeClock, ingesting, title
+from tests.integration.kit import NOW, FakeClock, ingesting, places_in, title
 from tests.integration.view import some_view
 from tests.sender import error, frame, numbered
 
@@ -627,6 +628,38 @@ def test_a_socket_that_a_dead_node_left_is_replaced(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as probe:
         probe.connect(str(path))
     bound.close()
+
+
+@pytest.mark.parametrize("left", ["nothing", "socket", "link", "broken link"])
+def test_control_socket_is_a_link_out_of_the_directory_that_containers_mount(
+    tmp_path: Path, left: str
+) -> None:
+    paths = dataclasses.replace(places_in(tmp_path / "run"), directory=tmp_path / ("long" * 40))
+    paths.directory.mkdir()
+    if left != "nothing":
+        killed = (
+            bind(paths.control, socket.SOCK_STREAM, 0o600) if left == "socket" else bind_control(paths)
+        )
+        killed.socket.close()
+        os.close(cast("int", killed.lock))
+    if left == "broken link":
+        paths.control.resolve().unlink()
+    with contextlib.closing(bind_control(paths)), socket.socket(socket.AF_UNIX) as client:
+        with pytest.raises(SocketError, match="another node is listening there"):
+            bind_control(paths)
+        client.connect(str(paths.control))
+        assert paths.control.readlink().parent == paths.directory
+        assert stat.S_IMODE(paths.control.stat().st_mode) == 0o600
+    assert not paths.control.is_symlink()
+    assert not any(paths.directory.iterdir())
+
+
+def test_control_socket_in_a_directory_of_its_own_is_no_link(tmp_path: Path) -> None:
+    paths = dataclasses.replace(
+        places_in(tmp_path / "run"), directory=tmp_path, control=tmp_path / "own/c.sock"
+    )
+    with contextlib.closing(bind_control(paths)):
+        assert stat.S_ISSOCK(paths.control.lstat().st_mode)
 
 
 def test_a_socket_of_a_running_node_is_not_replaced(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import pytest
 
+from aggregator.client import settings
 from node.__main__ import WRONG_SETTINGS
 from node.api import server
 from node.cluster import gossip
@@ -243,5 +244,8 @@ def test_changed_configuration_survives_upgrade_and_removal(installed: Installed
 
 
 def test_sandbox_listens_where_the_node_looks_and_no_container_does():
-    assert f"ListenStream={SOCKET}\n" in (ROOT / "systemd/error-aggregator-sandbox.socket").read_text()
-    assert not SOCKET.is_relative_to("/run/error-aggregator")
+    assert (
+        f"ListenStream=/run/{SOCKET.name}\n"
+        in (ROOT / "systemd/error-aggregator-sandbox.socket").read_text()
+    )
+    assert SOCKET.parent == Path(settings.SYSTEM_SOCKET).parents[1]

@@ -3,7 +3,7 @@
 # break, upgrade, uninstall. Every step is checked; the first that fails ends it.
 # As root, with debootstrap and systemd-nspawn (apt-get install debootstrap systemd-container).
 # SHOW_DIR (/var/tmp/error-aggregator-show) keeps the clean Debian for the next time: about 600 MB.
-# Usage: show.sh [build] [package] [source] [units] [kernel]     by default all; the others use what `build` has left
+# Usage: show.sh [build] [package] [source] [units] [kernel] [fixes]     by default all; the others use what `build` has left
 set -eu
 cd "$(dirname "$0")/../.."
 place=${SHOW_DIR:-/var/tmp/error-aggregator-show}
@@ -71,6 +71,16 @@ boot() {
         leader=$(pgrep -P "$container" | head -1) # the first one may have been a helper of systemd-nspawn
     done
 }
+start_hub() { # The GitHub stand-in listens on the loopback of the machine.
+    nsenter -t "$leader" -n "${SHOW_PYTHON:-.venv/bin/python}" -m tests.github --json >"$machine/root/hub.json" &
+    hub=$!
+}
+build_release() { # The package of the commit $1 is kept in the directory $2 below /dist.
+    ls "$dist/$2"/*.deb >/dev/null 2>&1 && return
+    say "make package, of release $1"
+    git archive --prefix=previous/ "$1" | tar -x -C "$machine/opt"
+    build make --no-print-directory -C /opt/previous package DIST="/dist/$2"
+}
 off() {
     if [ -n "$hub" ]; then kill "$hub" 2>/dev/null || true; fi
     if [ -n "$leader" ]; then kill -s RTMIN+4 "$leader" 2>/dev/null || true; fi # systemd's word for: power off
@@ -81,7 +91,7 @@ leader='' hub=''
 trap off EXIT
 
 mkdir -p "$dist"
-[ $# -gt 0 ] || set -- build package source units kernel
+[ $# -gt 0 ] || set -- build package source units kernel fixes
 for part; do
     reset
     case $part in
@@ -91,9 +101,7 @@ for part; do
         ;;
     package)
         boot
-        # The GitHub stand-in listens on the loopback of the machine.
-        nsenter -t "$leader" -n "${SHOW_PYTHON:-.venv/bin/python}" -m tests.github --json >"$machine/root/hub.json" &
-        hub=$!
+        start_hub
         inside sh /src/tests/machine/package.sh
         ;;
     source)
@@ -103,11 +111,7 @@ for part; do
         inside sh /src/tests/machine/inside.sh
         ;;
     units)
-        if ! ls "$dist"/previous/*.deb >/dev/null 2>&1; then
-            say "make package, of release $previous"
-            git archive --prefix=previous/ $previous | tar -x -C "$machine/opt"
-            build make --no-print-directory -C /opt/previous package DIST=/dist/previous
-        fi
+        build_release $previous previous
         boot
         inside sh /src/tests/machine/units.sh before
         off
@@ -121,7 +125,13 @@ for part; do
         boot
         inside sh /src/tests/machine/kernel.sh after
         ;;
-    *) fail "$part: expected build, package, source, units or kernel" ;;
+    fixes)
+        build_release c99da515 0.29.0
+        boot
+        start_hub
+        inside sh /src/tests/machine/fixes.sh
+        ;;
+    *) fail "$part: expected build, package, source, units, kernel or fixes" ;;
     esac
     off
 done

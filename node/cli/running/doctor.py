@@ -8,7 +8,17 @@ import structlog
 import trio
 
 from aggregator.base.text import plural
-from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, Unreachable
+from node.api.client import (
+    OTHER_VERSION,
+    OUT_OF_REACH,
+    OUTSIDE_CONTAINER,
+    SEE_LOG,
+    Forbidden,
+    Refused,
+    Silent,
+    Unreachable,
+    is_out_of_reach,
+)
 from node.api.schemas.status import Finding
 from node.api.words.answers import safe
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
@@ -116,6 +126,8 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
         return unknown("node", "belongs to another account", "sudo aggregator doctor", socket)
     if isinstance(error, Silent):
         return problem("node", error.found, error.remedy)
+    if is_out_of_reach(cli.node.socket):
+        return unknown("node", OUT_OF_REACH, OUTSIDE_CONTAINER, socket)
     if os.path.exists(socket):
         return problem("node", "no longer responds: it crashed or was killed", START, socket)
     return unknown("node", NOT_RUNNING, START, socket)

@@ -43,6 +43,8 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
     except PermissionError as error:
         return no_access("socket", error, path)
     except OSError:
+        if path.is_symlink():
+            return unknown("socket", "links to a directory that a container does not see", "", about)
         if case.node:
             return problem(
                 "socket", "does not exist, although the node is running", "restart the node", about

@@ -56,10 +56,10 @@ def check_read_only(loaded: Loaded, environment: Mapping[str, str]) -> list[Find
     fix = Fix(fixer="doctor", title="", reason="", edit=(look,), check=(), read_only=directories)
     try:
         output = trio.run(run_without_repository, fix, dict[str, str](), None)
-    except start.SandboxError as error:
+    except SetupError as error:
         found, _, remedy = str(error).partition(": ")
-        if found.startswith("pulls.read_only"):
-            return [problem(_CHECK, found, remedy)]
+        return [problem(_CHECK, found, remedy)]
+    except start.SandboxError as error:
         return [unknown(_CHECK, f"the sandbox did not start: {error}")]
     states = dict(zip(directories, output.split(), strict=False))
     hidden = [each for each in directories if states.get(each) == "hidden"]

@@ -23,7 +23,7 @@ def refuse_credentials(directories: list[str]) -> None:
             file = Path(directory, os.path.basename(pattern))
             if file.match(pattern) and os.path.isfile(file):
                 raise Refused(
-                    f"pulls.read_only cannot list {directory}, because its file {file.name} may hold credentials: "
+                    f"pulls.read_only cannot list {directory}, because its file '{file.name}' may hold credentials: "
                     "list only the subdirectories that checks need, or move that file"
                 )
 

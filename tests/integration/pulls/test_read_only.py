@@ -74,7 +74,9 @@ def test_environment_and_engine_in_a_home_work_once_they_are_listed(tmp_path):
     assert "+++ b/src/cart.py" in tried["fix"]["diff"], tried
     assert tried["diagnosis"].split() == [str(env), "cached", "unwritable", "no-token"]
     assert "may hold secrets" in try_fix("/etc")["reason"]
-    assert "its file token may hold credentials: list only" in try_fix("~/.cache/huggingface")["reason"]
+    assert (
+        "its file 'token' may hold credentials: list only" in try_fix("~/.cache/huggingface")["reason"]
+    )
 
     config = ("--config", tmp_path / "config.toml")
     (tmp_path / "config.toml").touch()

@@ -19,6 +19,7 @@ from node.config.values import (
     ChatAddresses,
     Days,
     Duration,
+    HostAndPort,
     Interval,
     ListenAddress,
     Lookback,
@@ -44,12 +45,6 @@ RepositoryOrNone = Annotated[
 ]
 LoopbackPort = Annotated[str, Meta(pattern=r"^((localhost|127\.[0-9.]+|\[::1\]):[0-9]{1,5})?\Z")]
 AnyPort = Annotated[str, Meta(pattern=r"^((localhost|[0-9.]{7,15}|\[[0-9a-f:]{2,39}\]):[0-9]{1,5})?\Z")]
-HostAndPort = Annotated[
-    str,
-    Meta(
-        pattern=r"^(https?://)?([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:]{2,39}\])(:[1-9][0-9]{0,4})?(/[!-~]*)?\Z"
-    ),
-]
 KeyHash = Annotated[str, Meta(pattern=r"^([0-9a-f]{64})?\Z")]
 ModelName = Annotated[str, Meta(pattern=r"^(\w[\w.:@+/-]{0,200})?\Z")]
 Dollars = Annotated[float, Meta(ge=0.01, le=100_000)]
@@ -122,7 +117,7 @@ class Control(Struct, frozen=True):
     socket: Annotated[
         Text,
         "Path of the control socket. If empty, it is control.sock in the directory of `ingest.socket`. "
-        "Containers mount that directory, so a path in it is a symbolic link into `node.directory`.",
+        "Containers mount that directory, so the socket there is only a symbolic link into `node.directory`.",
     ] = ""
     metrics: Annotated[
         LoopbackPort,
@@ -325,7 +320,7 @@ class Pulls(Struct, frozen=True):
     hosts: Annotated[
         tuple[HostAndPort, ...],
         "Servers that checks and the coding agent may reach besides public web servers, such as "
-        '"packages.corp:8443" or "localhost:5432".',
+        '"packages.corp:8443" or "localhost:5432". A host without a port has the port 443.',
     ] = ()
     optional_jobs: Annotated[
         tuple[Text, ...],

@@ -17,6 +17,7 @@ from aggregator.pulls.checks.comparison import CheckRun
 from aggregator.pulls.checks.tools import add_pip_upgrade
 from aggregator.pulls.fix import Change, Checked, Fix, Load
 from aggregator.pulls.fixers.engine import ENGINE
+from node.sandbox.network.gateway import Gateway
 from node.sandbox.start import SandboxError, SandboxSetupError
 
 MIB = 1024**2
@@ -43,7 +44,7 @@ class Connection:
     """The methods raise `SandboxError`, and `EOFError` if the runner has ended.
 
     `secrets`: variables that only `edit` gets. `hide` takes secrets out of a text. `seconds`: until the sandbox ends.
-    `toolbox`: the archive that `edit` gets. `on_engine_start` is called before code of a coding agent may run.
+    `toolbox`: the archive that `edit` gets. `gateway` is told when an engine starts and ends.
     """
 
     def __init__(
@@ -53,9 +54,9 @@ class Connection:
         hide: Callable[[str], str],
         seconds: float,
         toolbox: BinaryIO | None,
-        on_engine_start: Callable[[], None],
+        gateway: Gateway | None,
     ) -> None:
-        self._toolbox, self._on_engine_start = toolbox, on_engine_start
+        self._toolbox, self._gateway = toolbox, gateway
         self._stream, self._secrets, self._hide = stream, secrets, hide
         self.seconds, self._end = seconds, trio.current_time() + seconds
         self.lacks_python, self.other_python = False, ""
@@ -132,19 +133,22 @@ class Connection:
     ) -> tuple[Checked, frozenset[str]]:
         """`passed_after` says how the commands ended. Also returns the paths that tests had changed before."""
         is_our_agent = "AGENT_MODEL_NAME" in self._secrets
-        # Our agent may first have to install itself. The gateway notices its first request to the model.
-        if fix.fixer == ENGINE and (fix.changes or not is_our_agent):
-            self._on_engine_start()
+        gateway = self._gateway if fix.fixer == ENGINE else None
+        if gateway:
+            # Our agent may first have to install itself, which is safe unless the copy has an earlier change.
+            gateway.on_engine_start(is_trusted=is_our_agent and not fix.changes)
         if self._toolbox:
             await self._send_toolbox(self._toolbox)
         line = await self._ask(
             "edit",
             fix=replace(fix, resolver=None, toolbox=None),
-            secrets=self._secrets,
+            secrets={**self._secrets, **(gateway.network.engine_variables if gateway else {})},
             as_project=as_project,
             seconds=seconds,
         )
         sent = read_answer(line, fix.only)
+        if gateway:
+            gateway.on_engine_end(has_failed=not sent.passed_after)
         edited = Checked(
             True,
             sent.passed_after,

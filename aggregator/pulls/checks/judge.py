@@ -27,9 +27,9 @@ def describe_giving_up(checked: Checked) -> str:
 
 
 def describe_obstacles(checked: Checked) -> str:
-    """The end of a failed attempt's reason, if a server was refused or the model's server has dropped messages."""
-    refusal = checked.refusal and f". This may be the cause: {code_span(checked.refusal)}"
-    return refusal + (_TRUNCATED if checked.is_truncated else "")
+    """The end of a failed attempt's reason. It names a failed connection, or a model's context that is too small."""
+    obstacle = checked.obstacle and f". This may be the cause: {code_span(checked.obstacle)}"
+    return obstacle + (_TRUNCATED if checked.is_truncated else "")
 
 
 def _find_fault(checked: Checked) -> str:

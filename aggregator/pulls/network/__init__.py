@@ -1,4 +1,5 @@
 """What programs in the sandbox may reach. `node/sandbox/network` enforces these rules.
 
 `addresses` sorts IP addresses into zones, `destinations` judges a server, and `proxies` reads the proxy variables.
+`advice` explains a check that may have failed because of these rules.
 """

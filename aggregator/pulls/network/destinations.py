@@ -6,50 +6,13 @@ error can steer the agent. From then on, only the private hosts that the attempt
 """
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from ipaddress import ip_address
-from typing import NamedTuple
-from urllib.parse import urlsplit
 
+from aggregator.base.servers import WEB_PORTS, Server, read_server
 from aggregator.pulls.network.addresses import Zone
 
-WEB_PORTS = {"http": 80, "https": 443}
-# A resolver reads a name whose last label is a number, such as `0x7f.1`, as an IP address.
-_HOST_NAME = re.compile(r"(?=.{1,253}\Z)(?:[a-z0-9_-]+\.)*(?!\d+\Z|0x[0-9a-f]*\Z)[a-z0-9_-]+")
 _URL = re.compile(r"""https?://[^\s,|"']+""")
-
-
-class Server(NamedTuple):
-    host: str  # a name or an IP address, in lower case
-    port: int
-
-    def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
-
-    @property
-    def has_name(self) -> bool:
-        return _HOST_NAME.fullmatch(self.host) is not None
-
-    @property
-    def is_loopback(self) -> bool:
-        return self.host == "localhost" if self.has_name else ip_address(self.host).is_loopback
-
-    @property
-    def is_privileged(self) -> bool:
-        """Whether the sandbox would need privileges to offer this port on its own loopback."""
-        return self.is_loopback and self.port < 1024
-
-
-def read_server(text: str) -> Server:
-    """The server of an HTTP URL or of `HOST:PORT`. A host alone has the port 443. Raises `ValueError`."""
-    parts = urlsplit(text if "://" in text else f"https://{text}")
-    host = (parts.hostname or "").removesuffix(".")
-    if parts.scheme not in WEB_PORTS or "%" in host:
-        raise ValueError("expected an HTTP address")
-    if not _HOST_NAME.fullmatch(host):
-        host = str(ip_address(host))
-    return Server(host, parts.port or WEB_PORTS[parts.scheme])
 
 
 def list_named(hosts: Iterable[str], variables: Mapping[str, str]) -> set[Server]:
@@ -59,16 +22,6 @@ def list_named(hosts: Iterable[str], variables: Mapping[str, str]) -> set[Server
         with suppress(ValueError):
             named.add(read_server(text))
     return named
-
-
-def describe_refusal(servers: Sequence[Server]) -> str:
-    """It names at most three servers, and says how to allow them."""
-    names = ", ".join(map(str, servers[:3]))
-    if servers[0].is_privileged:
-        return (
-            f"the sandbox may not reach {names}: use this machine's host name, and add it to pulls.hosts"
-        )
-    return f"the sandbox may not reach {names}: add {'them' if servers[1:] else 'it'} to pulls.hosts"
 
 
 class Destinations:

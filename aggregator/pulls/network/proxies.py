@@ -9,13 +9,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
 
-from aggregator.pulls.network.destinations import Server
+from aggregator.base.servers import Server
 
 # The sandbox has its own network, so this port is free. It is above the ports that the kernel picks for clients.
 GATEWAY = Server("127.0.0.1", 61080)
-_OWN_SERVERS = (
-    "localhost,.localhost,127.0.0.1,127.0.0.0/8,0.0.0.0,::1"  # A test may start such a server.
-)
+# A test may start its own server at one of these addresses.
+_OWN_SERVERS = "localhost,.localhost,127.0.0.1,127.0.0.0/8,0.0.0.0,::1"
 # `GOPROXY` is not among them, because it names a package mirror.
 _PROXY_VARIABLE = re.compile(r"(?i)(?:(?:\w+_)?(?:https?|ftp|all|no)|pip|npm_config|yarn)_proxy")
 
@@ -25,14 +24,11 @@ def remove_proxies(variables: Mapping[str, str]) -> dict[str, str]:
 
 
 def list_gateway_variables() -> dict[str, str]:
-    """Some programs read only the lower-case names, and Node.js reads them only if it is told to."""
     url = f"http://{GATEWAY}"
-    variables = {"http_proxy": url, "https_proxy": url, "no_proxy": _OWN_SERVERS}
-    return (
-        variables
-        | {name.upper(): value for name, value in variables.items()}
-        | {"NODE_USE_ENV_PROXY": "1"}
-    )
+    usual = {"http_proxy": url, "https_proxy": url, "no_proxy": _OWN_SERVERS}
+    # Node.js reads the usual variables only if it is told to, and Yarn from version 2 on never reads them.
+    special = {"NODE_USE_ENV_PROXY": "1", "YARN_HTTP_PROXY": url, "YARN_HTTPS_PROXY": url}
+    return usual | {name.upper(): value for name, value in usual.items()} | special
 
 
 def find_outgoing_proxy(variables: Mapping[str, str], scheme: str, server: Server) -> str:

@@ -9,7 +9,7 @@ from node.config.schema import Pulls
 from node.config.values import Secret
 from node.pulls.agent.models import PROVIDER_URLS, LanguageModel, find_models
 from node.sandbox.network.gateway import Network
-from node.sandbox.network.models import NO_KEY, SHORTEST_KEY, ModelServer, name_route
+from node.sandbox.network.models import NO_KEY, SHORTEST_SECRET, ModelServer, name_route
 
 # Claude Code, Codex and other engines read these keys. If several keys of a provider are set, the first one is used.
 _ENGINE_KEYS = {
@@ -24,6 +24,11 @@ def plan_access(
     """`models` are those of the built-in agent, if it runs in this sandbox. None means that there is no network."""
     variables = {name: environment[name] for name in config.environment if name in environment}
     servers = _route_engine(variables) if config.engine else {}
+    for_engine = {
+        name: name_route(provider) for provider in servers for name in _list_url_names(provider)
+    }
+    # The project's tests see only the addresses that the operator has listed.
+    variables |= {name: url for name, url in for_engine.items() if name in variables}
     _remove_keys(
         variables, [each.key for each in servers.values()] or _list_agent_keys(config, environment)
     )
@@ -32,7 +37,7 @@ def plan_access(
         if url:
             servers[role.lower()] = ModelServer(url, model.key)
         variables |= describe_model(role, model, name_route(role.lower()) if url else "")
-    return variables, Network(config.hosts, servers) if config.network else None
+    return variables, Network(config.hosts, servers, for_engine) if config.network else None
 
 
 def describe_model(role: str, model: LanguageModel, route: str) -> dict[str, str]:
@@ -49,17 +54,20 @@ def describe_model(role: str, model: LanguageModel, route: str) -> dict[str, str
 
 
 def _route_engine(variables: dict[str, str]) -> dict[str, ModelServer]:
-    """Replace the keys in `variables`, and point the engine at the node. Returns the servers behind the node."""
+    """Replace the keys in `variables`. Returns the servers to which they belong, by provider."""
     servers = dict[str, ModelServer]()
     for provider, key_names in _ENGINE_KEYS.items():
         keys = {name: key for name in key_names if (key := trim(variables.get(name, "")))}
         if not keys:
             continue
-        url_names = f"{provider.upper()}_BASE_URL", f"{provider.upper()}_API_BASE"
-        url = next(filter(None, map(variables.get, url_names)), PROVIDER_URLS[provider])
+        url = next(filter(None, map(variables.get, _list_url_names(provider))), PROVIDER_URLS[provider])
         servers[provider] = ModelServer(trim(url), Secret(next(iter(keys.values()))))
-        variables |= dict.fromkeys(keys, NO_KEY) | dict.fromkeys(url_names, name_route(provider))
+        variables |= dict.fromkeys(keys, NO_KEY)
     return servers
+
+
+def _list_url_names(provider: str) -> tuple[str, str]:
+    return f"{provider.upper()}_BASE_URL", f"{provider.upper()}_API_BASE"
 
 
 def _list_agent_keys(config: Pulls, environment: Mapping[str, str]) -> list[Secret]:
@@ -71,7 +79,7 @@ def _list_agent_keys(config: Pulls, environment: Mapping[str, str]) -> list[Secr
 
 def _remove_keys(variables: dict[str, str], keys: Iterable[Secret]) -> None:
     """The operator may have listed a model's key under any name."""
-    secrets = [key.reveal() for key in keys if len(key.reveal()) >= SHORTEST_KEY]
+    secrets = [key.reveal() for key in keys if len(key.reveal()) >= SHORTEST_SECRET]
     for name, value in variables.items():
         if any(each in value for each in secrets):
             variables[name] = NO_KEY

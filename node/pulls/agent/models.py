@@ -54,9 +54,7 @@ def _find(
         )
     if key and not url and provider not in PROVIDER_URLS:
         setting = "pulls.model_url" if credential == KEY_CREDENTIAL else f"{provider.upper()}_BASE_URL"
-        raise SetupError(
-            f"the node does not know to which server the key of {name} belongs: set {setting}"
-        )
+        raise SetupError(f"{name} needs the address of its server: set {setting}")
     return LanguageModel(name if "/" in name else f"{provider}/{name}", url, Secret(key))
 
 

@@ -15,22 +15,17 @@ import ifaddr
 import structlog
 import trio
 
+from aggregator.base.servers import WEB_PORTS, Server, read_server
 from aggregator.pulls.network.addresses import Zone, find_zone
-from aggregator.pulls.network.destinations import (
-    WEB_PORTS,
-    Destinations,
-    Server,
-    describe_refusal,
-    list_named,
-    read_server,
-)
+from aggregator.pulls.network.advice import ENGINE_HAS_IGNORED_NODE, describe_refusal
+from aggregator.pulls.network.destinations import Destinations, list_named
 from aggregator.pulls.network.proxies import GATEWAY, remove_proxies
 from node.sandbox.network.models import ModelServer, ask_model
 from node.sandbox.network.relay import HttpStream, Refusal, copy_headers, exchange, splice
 from node.sandbox.network.upstream import Unreachable, Upstream
 
 CONNECTIONS = 128  # Further connections wait in the kernel's queue. uv opens 50 at a time.
-_REMEMBERED_REFUSALS = 10
+_OBSTACLES = 10
 
 log = structlog.get_logger("pulls")
 
@@ -40,10 +35,11 @@ class Network(NamedTuple):
 
     hosts: Sequence[str] = ()
     models: Mapping[str, ModelServer] = MappingProxyType({})  # by the name in `name_route`
+    engine_variables: Mapping[str, str] = MappingProxyType({})  # They lead `pulls.engine` to the models.
 
 
 class Gateway:
-    """It serves all sandboxes of one attempt. `refused` has the first servers that they could not reach."""
+    """It serves all sandboxes of one attempt. `obstacles` says why their first failed connections have failed."""
 
     def __init__(self, network: Network, variables: Mapping[str, str]) -> None:
         # Our agent's own variables name the model's server, which it must reach only through `ask_model`.
@@ -52,9 +48,26 @@ class Gateway:
             for name, value in remove_proxies(variables).items()
             if not name.startswith("AGENT_")
         }
-        self.destinations = Destinations(list_named(network.hosts, listed) - {GATEWAY})
-        self.refused = list[Server]()
-        self._models, self._upstream = network.models, Upstream(variables)
+        self.network, self.obstacles = network, list[str]()
+        self._destinations = Destinations(list_named(network.hosts, listed) - {GATEWAY})
+        self._upstream = Upstream(variables)
+        self._has_asked_model, self._obstacles_before_engine = False, 0
+
+    def on_engine_start(self, is_trusted: bool) -> None:
+        """A trusted engine keeps the private network until it first asks its model."""
+        self._has_asked_model, self._obstacles_before_engine = False, len(self.obstacles)
+        if not is_trusted:
+            self._destinations.on_agent_start()
+
+    def on_engine_end(self, has_failed: bool) -> None:
+        """Forget what a working engine could not reach.
+
+        These are the hosts of its telemetry, or hosts to which it was steered, so nobody should be told to allow them.
+        """
+        if self._has_asked_model:
+            del self.obstacles[self._obstacles_before_engine :]
+        elif has_failed and self.network.engine_variables:
+            self.obstacles[self._obstacles_before_engine :] = [ENGINE_HAS_IGNORED_NODE]
 
     async def list_ports(self) -> dict[Server, Server | None]:
         """Where the runner must listen, each with the server on this machine that it stands for, except the proxy.
@@ -62,13 +75,13 @@ class Gateway:
         A port that is not in use is left out, because a variable may name a server that the tests start themselves.
         """
         ports: dict[Server, Server | None] = {GATEWAY: None}
-        for server in sorted(each for each in self.destinations.named if each.is_loopback):
+        for server in sorted(each for each in self._destinations.named if each.is_loopback):
             try:
                 await (await self._upstream.open_tunnel(server)).aclose()
             except Unreachable:
                 continue
             if server.is_privileged:
-                self._note_refusal(server)
+                self._note(describe_refusal(server))
             else:
                 ports.setdefault(
                     server._replace(host=GATEWAY.host) if server.has_name else server, server
@@ -87,9 +100,8 @@ class Gateway:
                     nursery.start_soon(self._accept, listener, target, nursery, slots)
                 yield
                 nursery.cancel_scope.cancel()
-        except (
-            ExceptionGroup
-        ) as group:  # Our tasks raise nothing, so this is the caller's own exception.
+        except ExceptionGroup as group:
+            # Our tasks raise nothing, so this is the caller's own exception.
             raise group.exceptions[0] from None
 
     async def _accept(
@@ -128,8 +140,9 @@ class Gateway:
             return
         try:
             if request.target.startswith(b"/"):
-                self.destinations.on_agent_start()  # The model's first answer may already be steered.
-                await ask_model(client, request, self._models, self._upstream)
+                self._destinations.on_agent_start()  # The model's first answer may already be steered.
+                self._has_asked_model = True
+                await ask_model(client, request, self.network.models, self._upstream)
             else:
                 await self._forward(client, request)
         except Refusal as refusal:
@@ -148,24 +161,28 @@ class Gateway:
             addresses, zones = await self._judge(server, scheme)
             if is_tunnel:
                 async with await self._upstream.open_tunnel(server, addresses) as tunnel:
-                    self.destinations.on_reached(server, zones)
+                    self._destinations.on_reached(server, zones)
                     await client.stream.send_all(b"HTTP/1.1 200 OK\r\n\r\n")
                     await splice(client.stream, tunnel, client.parser.trailing_data[0])
                 return
             headers = copy_headers(request, (b"host",))
             upstream, sent = await self._upstream.open_request(request.method, url, headers, addresses)
         except Unreachable as error:
-            raise Refusal(502, f"{server} cannot be reached ({error})") from None
+            reason = f"{server} cannot be reached ({error})"
+            # Few programs show that the outgoing proxy is off, or has refused its password.
+            if self._upstream.find_proxy(scheme, server):
+                self._note(reason)
+            raise Refusal(502, reason) from None
 
         async def respond() -> None:
             await upstream.pass_response(await upstream.receive_response(), client)
 
-        self.destinations.on_reached(server, zones)
+        self._destinations.on_reached(server, zones)
         await exchange(client, upstream, sent, respond)
 
     async def _judge(self, server: Server, scheme: str) -> tuple[list[str], set[Zone]]:
         """The addresses to which the node may connect, and their zones. Raises `Refusal` and `Unreachable`."""
-        if server in self.destinations.named:
+        if server in self._destinations.named:
             return [], set()
         addresses = list[str]()
         if server.port in WEB_PORTS.values():
@@ -174,15 +191,15 @@ class Gateway:
                 raise Unreachable("its name is unknown")
         interfaces = _list_interfaces()
         zones = {find_zone(each, interfaces) for each in addresses}
-        if self.destinations.allows(server, zones):
+        if self._destinations.allows(server, zones):
             return addresses, zones
-        self._note_refusal(server)
-        raise Refusal(403, describe_refusal([server]))
+        self._note(describe_refusal(server))
+        raise Refusal(403, describe_refusal(server))
 
-    def _note_refusal(self, server: Server) -> None:
-        if server not in self.refused and len(self.refused) < _REMEMBERED_REFUSALS:
-            self.refused.append(server)
-            log.info("refused a connection from the sandbox", reason=describe_refusal([server]))
+    def _note(self, obstacle: str) -> None:
+        if obstacle not in self.obstacles and len(self.obstacles) < _OBSTACLES:
+            self.obstacles.append(obstacle)
+            log.info("a connection from the sandbox has failed", reason=obstacle)
 
 
 def _list_interfaces() -> list[str]:

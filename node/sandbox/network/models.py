@@ -14,12 +14,17 @@ from node.sandbox.network.relay import HttpStream, Refusal, copy_headers, exchan
 from node.sandbox.network.upstream import Unreachable, Upstream, write_login
 
 NO_KEY = "none"  # The sandbox gets this key, because a model's client insists on one.
-SHORTEST_KEY = 8  # A shorter key, such as "ollama", is only a placeholder.
+SHORTEST_SECRET = 8  # A shorter value, such as "ollama" or "false", is no secret.
 # The sandbox can only ask for answers. It cannot list an account's files, or delete a model from Ollama.
 # The path may be empty, because an engine's address may already be the whole endpoint.
-_ANSWERS = "chat/completions|completions|embeddings|responses(?:/compact)?|v1/messages(?:/count_tokens)?|api/chat"
-_REQUEST = re.compile(rf"/(?P<name>\w+)(?P<path>(?:/(?:{_ANSWERS}))?(?:\?[\w=&-]*)?)")
-_KEY_HEADERS = {b"authorization": "Bearer {}", b"x-api-key": "{}", b"api-key": "{}"}
+_ANSWERS = (
+    r"(?:openai/)?(?:v1/|deployments/\w[\w.-]*/)?(?:chat/completions|completions|embeddings|responses(?:/compact)?)",
+    r"v1/messages(?:/count_tokens)?",  # Anthropic
+    r"models/\w[\w.-]*:generateContent",  # Gemini
+    r"api/(?:chat|generate)",  # Ollama
+)
+_REQUEST = re.compile(rf"/(?P<name>\w+)(?P<path>(?:/(?:{'|'.join(_ANSWERS)}))?(?:\?[\w=&-]*)?)")
+_KEY_HEADERS = (b"authorization", b"x-api-key", b"api-key", b"x-goog-api-key")
 _ERROR_BYTES = 64 * 1024
 # A failure that comes this early hides no billed answer.
 _PROMPT_SECONDS = 5
@@ -46,15 +51,15 @@ async def ask_model(
     if not found or found["name"] not in servers:
         raise Refusal(404, "the sandbox may only ask a model for answers")
     if request.method != b"POST":
-        raise Refusal(
-            426, "the sandbox must use POST"
-        )  # After this status, Codex stops trying a WebSocket.
+        # After this status, Codex stops trying a WebSocket.
+        raise Refusal(426, "the sandbox must use POST")
     model = servers[found["name"]]
     key = model.key.reveal() or NO_KEY
+    # A test that sends its own key keeps it.
     logins = {
-        name: _KEY_HEADERS[name].format(key).encode()
-        for name, _ in request.headers
-        if name in _KEY_HEADERS
+        name: value.replace(NO_KEY.encode(), key.encode())
+        for name, value in request.headers
+        if name in _KEY_HEADERS and value.split()[-1:] == [NO_KEY.encode()]
     }
     logins |= write_login(b"authorization", model.url)
     # The response must not be compressed, so that the key can be found in it.
@@ -79,6 +84,10 @@ async def _respond(client: HttpStream, server: HttpStream, key: str) -> None:
     status = response.status_code
     if status < 300:
         return await server.pass_response(response, client)
+    if status < 400:  # The key must not follow a redirect, which may lead to another host.
+        return await client.send_refusal(
+            Refusal(400, "the server redirects requests: use its final address")
+        )
     body = await _read_error(server, key)
     is_from_proxy = status in _PROXY_FAILURES or (status == 500 and _NO_CONNECTION.search(body))
     if is_from_proxy and trio.current_time() <= prompt_until:
@@ -92,7 +101,7 @@ async def _read_error(server: HttpStream, key: str) -> bytes:
     body = b""
     while len(body) < 2 * _ERROR_BYTES and isinstance(event := await server.receive(), h11.Data):
         body += event.data
-    return (body.replace(key.encode(), b"[key]") if len(key) >= SHORTEST_KEY else body)[:_ERROR_BYTES]
+    return (body.replace(key.encode(), b"[key]") if len(key) >= SHORTEST_SECRET else body)[:_ERROR_BYTES]
 
 
 def _report_absence(reason: str) -> Refusal:

@@ -99,9 +99,8 @@ async def exchange(
     """
 
     async def upload() -> None:
-        with suppress(
-            trio.BrokenResourceError
-        ):  # A server may refuse a request without reading its body.
+        # A server may refuse a request without reading its body.
+        with suppress(trio.BrokenResourceError):
             await server.send(request)
             await client.pass_body(server)
         await client.wait_closed()

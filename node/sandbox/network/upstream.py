@@ -13,7 +13,7 @@ from urllib.parse import unquote, urlsplit
 import h11
 import trio
 
-from aggregator.pulls.network.destinations import WEB_PORTS, Server, read_server
+from aggregator.base.servers import WEB_PORTS, Server, read_server
 from aggregator.pulls.network.proxies import find_outgoing_proxy
 from node.sandbox.inside.workplace import TRUSTED
 from node.sandbox.network.relay import Header, HttpStream

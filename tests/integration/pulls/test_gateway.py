@@ -15,6 +15,7 @@ from trio.testing import wait_all_tasks_blocked
 from aggregator.pulls.checks.judge import why_wrong
 from aggregator.pulls.fix import script
 from aggregator.pulls.fixers.engine import engine_fix
+from aggregator.pulls.network.advice import ENGINE_HAS_IGNORED_NODE
 from node import sandbox
 from node.config.values import Secret
 from node.sandbox.network import gateway as gateway_module
@@ -75,7 +76,9 @@ def respond(status, body=""):
 @asynccontextmanager
 async def open_gateway(hosts=(), url="", **variables):
     """Yields a function that sends a request, and returns the connection."""
-    gateway = Gateway(Network(hosts, {"model": ModelServer(url, Secret(KEY))}), variables)
+    gateway = Gateway(
+        Network(hosts, {"model": ModelServer(url, Secret(KEY))}, {"BASE_URL": "/model"}), variables
+    )
     (listener,) = await trio.open_tcp_listeners(0, host="127.0.0.1")
 
     async def send(request):
@@ -83,6 +86,7 @@ async def open_gateway(hosts=(), url="", **variables):
         await stream.send_all(request.encode())
         return stream
 
+    send.gateway = gateway
     async with listener, gateway.serve({listener: None}):
         yield send
 
@@ -163,6 +167,10 @@ async def test_key_is_added_only_to_requests_for_answers_and_removed_from_a_refu
     async with open_gateway(url=f"http://127.0.0.1:{port}/v1/") as send:
         refusal = await ask(send, ASK)
         await ask(send, ASK.replace("Authorization: Bearer", "X-Api-Key:"))
+        await ask(
+            send,
+            ASK.replace("none", "own-key").replace("chat/completions", "openai/deployments/a/responses"),
+        )
         for path in (
             "/model/files",
             "/model/api/delete",
@@ -174,13 +182,14 @@ async def test_key_is_added_only_to_requests_for_answers_and_removed_from_a_refu
         assert " 403 " in await ask(send, get(f"http://127.0.0.1:{port}/v1/files"))
     assert refusal.startswith("HTTP/1.1 401 \r\nRetry-After: 7\r\n")
     assert refusal.endswith("[key] is wrong")
-    first, second = received
+    first, second, third = received
     assert first.startswith("POST /v1/chat/completions ")
     assert (f"authorization: Bearer {KEY}\r\n" in first, f"x-api-key: {KEY}\r\n" in second) == (
         True,
         True,
     )
     assert "none" not in first + second
+    assert ("Bearer own-key" in third, KEY in third) == (True, False)
 
 
 @pytest.mark.parametrize(
@@ -192,6 +201,7 @@ async def test_key_is_added_only_to_requests_for_answers_and_removed_from_a_refu
         (respond(500, "OpenAIException - Connection error."), True, "503"),
         (respond(500, "Context size has been exceeded."), True, "500"),
         (respond(504), True, "504"),
+        (respond(308), True, "400"),
         (b"", True, "503"),
         (b"", False, ""),
     ],
@@ -242,6 +252,22 @@ async def test_further_connections_wait_until_a_client_gives_up(nursery, monkeyp
             await trio.sleep(0.01)
 
 
+async def test_engine_is_blamed_only_for_obstacles_if_it_has_not_asked_its_model(nursery):
+    (proxy, _), (model, _) = await start_mock(nursery, respond(407)), await start_mock(nursery)
+    async with open_gateway(url=f"http://localhost:{model}", HTTPS_PROXY=f"127.0.0.1:{proxy}") as send:
+        gateway, noted = (
+            send.gateway,
+            ["mirror.test:443 cannot be reached (the outgoing proxy answers 407)"],
+        )
+        await ask(send, connect("mirror.test:443"))
+        for requests, added in (([ASK], []), ([], [ENGINE_HAS_IGNORED_NODE])):
+            gateway.on_engine_start(is_trusted=False)
+            for request in (connect("telemetry.test:443"), *requests):
+                await ask(send, request)
+            gateway.on_engine_end(has_failed=True)
+            assert gateway.obstacles == noted + added
+
+
 VISIT = """\
 import http.client, os, socket, sys, urllib.parse
 proxy = urllib.parse.urlsplit(os.environ["https_proxy"])
@@ -289,5 +315,5 @@ async def test_engine_reaches_only_named_servers_and_hosts_that_the_check_has_re
     fix = replace(fix, check=(script("", "python3 visit.py index.test:8443", "false"),))
     checked = await sandbox.check(fix, archive, {}, (), Network())
     assert checked.cannot_run.startswith(
-        "the sandbox may not reach index.test:8443: add it to pulls.hosts; "
+        "the sandbox may not reach index.test:8443: add it to pulls.hosts. "
     )

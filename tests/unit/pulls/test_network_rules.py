@@ -1,16 +1,18 @@
 """What the sandbox may reach. These rules are functions of strings, so no test here opens a connection."""
 
 import pytest
+from msgspec.structs import replace
 
+from aggregator.base.servers import Server, read_server
+from aggregator.pulls.checks.judge import why_wrong
+from aggregator.pulls.fix import Change, Checked, Comparison
 from aggregator.pulls.network.addresses import Zone, find_zone
-from aggregator.pulls.network.destinations import (
-    Destinations,
-    Server,
-    describe_refusal,
-    list_named,
-    read_server,
-)
+from aggregator.pulls.network.advice import add_obstacles, describe_refusal
+from aggregator.pulls.network.destinations import Destinations, list_named
 from aggregator.pulls.network.proxies import find_outgoing_proxy, remove_proxies
+from node.config import ConfigError
+from node.config.load import convert
+from node.config.schema import SETTINGS
 
 INTERFACES = ("10.0.0.7/24", "51.15.0.9/24", "2a01:4f8:1:2::9/64")
 PUBLIC, PRIVATE, LOCAL = ({each} for each in Zone)
@@ -117,10 +119,45 @@ def test_agent_keeps_only_a_host_that_was_already_private(before, later, is_allo
 
 
 def test_refusal_names_the_servers_and_the_remedy():
-    assert (
-        describe_refusal([MIRROR]) == "the sandbox may not reach mirror.corp:443: add it to pulls.hosts"
+    assert describe_refusal(MIRROR) == "the sandbox may not reach mirror.corp:443: add it to pulls.hosts"
+    assert "use this machine's host name" in describe_refusal(Server("localhost", 80))
+
+
+def test_refused_connection_to_localhost_names_the_setting():
+    advice, refused = "add localhost:PORT to pulls.hosts", "Error: connect ECONNREFUSED 127.0.0.1:6379"
+    failed = Checked(True, False, (Change("a", b""),), refused)
+    assert advice in why_wrong(add_obstacles(failed, []))
+    assert advice in why_wrong(
+        add_obstacles(Checked(True, False, (), "", refused, cannot_run="it fails"), [])
     )
-    assert "use this machine's host name" in describe_refusal([Server("localhost", 80)])
+    partly_red = replace(failed, passed_after=True, comparison=Comparison(still_red=("test_cache",)))
+    assert advice in add_obstacles(partly_red, []).notes[0]
+    for unchanged in (
+        replace(failed, passed_after=True),
+        replace(failed, changes=()),
+        replace(failed, output="no"),
+    ):
+        assert add_obstacles(unchanged, []) == unchanged
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "5432",
+        ".corp",
+        "*.corp",
+        "localhost",
+        "a:99999",
+        "300.1.1.1:80",
+        "10.0.0.0/8",
+        "redis://a:1",
+        "a:b@c",
+    ],
+)
+def test_setting_refuses_a_value_that_would_name_no_server(text):
+    assert convert(SETTINGS["pulls.hosts"], ["a.corp", "https://a.corp/simple/", "[::1]:5432"])
+    with pytest.raises(ConfigError, match=r"expected (HOST:PORT|a port)"):
+        convert(SETTINGS["pulls.hosts"], [text])
 
 
 @pytest.mark.parametrize(

@@ -53,11 +53,9 @@ def test_engine_gets_the_address_of_the_node_instead_of_its_key(name, provider, 
     address = f"{provider.upper()}_BASE_URL"
     variables, servers = plan({name: KEY, "NPM_TOKEN": "other", "COPY": KEY}, engine=("repair",))
     assert KEY not in repr(variables)
-    assert (variables[name], variables[address], variables["NPM_TOKEN"]) == (
-        "none",
-        name_route(provider),
-        "other",
-    )
+    assert variables == {name: "none", "NPM_TOKEN": "other", "COPY": "none"}
+    _, network = plan_access(Pulls(environment=(name,), engine=("repair",)), {name: KEY})
+    assert network.engine_variables[address] == name_route(provider)
     assert servers == {provider: (url, KEY)}
     assert plan({name: KEY, address: "http://own"}, engine=("repair",))[1] == {
         provider: ("http://own", KEY)

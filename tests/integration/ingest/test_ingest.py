@@ -19,6 +19,7 @@ from aggregator.base.steps import finish
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import OTHER
 from aggregator.records.record import ErrorRecord, decode
+from node.api import client as api_client
 from node.api.queries import Queries
 from node.ingest import batcher, known_errors, receiver
 from node.ingest.batcher import SERVICES, Losses
@@ -644,6 +645,8 @@ def test_control_socket_is_a_link_out_of_the_directory_that_containers_mount(
         os.close(cast("int", killed.lock))
     if left == "broken link":
         paths.control.resolve().unlink()
+        with pytest.raises(api_client.Unreachable, match="run this command outside the container"):
+            api_client.connect(paths.control)
     with contextlib.closing(bind_control(paths)), socket.socket(socket.AF_UNIX) as client:
         with pytest.raises(SocketError, match="another node is listening there"):
             bind_control(paths)

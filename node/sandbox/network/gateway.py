@@ -39,14 +39,14 @@ class Network(NamedTuple):
 
 
 class Gateway:
-    """It serves all sandboxes of one attempt. `obstacles` says why their first failed connections have failed."""
+    """It serves all sandboxes of one attempt. `obstacles` has the reasons for their first failed connections."""
 
     def __init__(self, network: Network, variables: Mapping[str, str]) -> None:
         # Our agent's own variables name the model's server, which it must reach only through `ask_model`.
         listed = {
             name: value
             for name, value in remove_proxies(variables).items()
-            if not name.startswith("AGENT_")
+            if not name.startswith(("AGENT_MODEL_", "AGENT_FALLBACK_"))
         }
         self.network, self.obstacles = network, list[str]()
         self._destinations = Destinations(list_named(network.hosts, listed) - {GATEWAY})

@@ -130,6 +130,13 @@ async def test_only_a_named_server_on_this_machine_is_reached(nursery):
     assert (len(asked), unasked) == (2, [])
 
 
+async def test_address_of_the_model_names_no_server_but_another_variable_of_an_agent_does(nursery):
+    (model, _), (tools, _) = await start_mock(nursery), await start_mock(nursery)
+    urls = {"AGENT_MODEL_URL": f"http://127.0.0.1:{model}", "AGENT_TOOLS": f"http://127.0.0.1:{tools}"}
+    async with open_gateway(**urls) as send:
+        assert [(await ask(send, get(url)))[9:12] for url in urls.values()] == ["403", "200"]
+
+
 async def test_outgoing_proxy_gets_its_password_and_only_the_request_that_was_judged(nursery):
     port, received = await start_mock(nursery)
     async with open_gateway(["index.test:80"], ALL_PROXY=f"http://ann:p%40ss@127.0.0.1:{port}") as send:

@@ -8,7 +8,7 @@ import socketserver
 import subprocess
 import tempfile
 import threading
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
@@ -17,17 +17,26 @@ INSTALL = "npm install --prefer-offline --no-audit"
 
 @contextmanager
 def serve_installed(packages):
-    """Yields a shell command that has the effect of `npm install`. It fetches `node_modules` over loopback."""
+    """Yields a shell command that has the effect of `npm install`. It fetches `node_modules` over loopback.
+
+    The second value has the variables that let the sandbox reach the server.
+    """
     archive = _install(json.dumps({"devDependencies": packages}))
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self):
-            self.request.sendall(archive)
+            # The node first connects only to see that the port is in use.
+            with suppress(ConnectionError):
+                self.request.sendall(archive)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,)).start()
         try:
-            yield f"bash -c 'cat </dev/tcp/127.0.0.1/{server.server_address[1]} | tar x'"
+            port = server.server_address[1]
+            yield (
+                f"bash -c 'cat </dev/tcp/127.0.0.1/{port} | tar x'",
+                {"PACKAGES": f"http://127.0.0.1:{port}"},
+            )
         finally:
             server.shutdown()
 

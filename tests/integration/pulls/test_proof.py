@@ -43,8 +43,8 @@ def add_test(body="assert.equal(shop.size({}), 0)", title="no items"):
     return append("a.test.js", f'test("{title}", () => {body});')
 
 
-async def find_doubt(fix, files):
-    checked = await check_fix(fix, files)
+async def find_doubt(fix, files, **variables):
+    checked = await check_fix(fix, files, **variables)
     assert why_wrong(checked) == ""
     assert why_doubt(checked) or "Without the change" in checked.proof.sentence
     return why_doubt(checked)
@@ -113,9 +113,9 @@ async def test_runner_of_node_is_judged_by_its_output_and_its_old_files(reporter
 async def test_jest_and_vitest_show_the_error(packages, command, body):
     files = {"package.json": json.dumps({"devDependencies": packages}), "size.js": SHOP["size.js"]}
     test = append("a.test.js", 'const shop = require("./size.js");'), add_test(f"void {body}")
-    with serve_installed(packages) as install:
+    with serve_installed(packages) as (install, variables):
         fix = plan(f"{install} && npx {command}", GUARD, *test, record=NO_ITEMS)
-        assert await find_doubt(fix, files) == EMPTY
+        assert await find_doubt(fix, files, **variables) == EMPTY
 
 
 async def test_test_that_ci_named_counts_with_an_unknown_runner():

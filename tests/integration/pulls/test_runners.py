@@ -77,8 +77,9 @@ async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
     }
     change = f"""{next(iter(packages))} --version; echo 'exports.rate = 1' >shop.js; sed -i 's/it(/it.skip(/' a.test.js
         echo 'const shop = require("./shop.js"); test("new", () => expect(shop.rate).toBe(1))' >b.test.js"""
-    with nullcontext(INSTALL) if "vite" in packages else serve_installed(packages) as install:
-        checked = await check_fix(plan(f"{install} && npm test", change), files)
+    source = nullcontext((INSTALL, {})) if "vite" in packages else serve_installed(packages)
+    with source as (install, variables):
+        checked = await check_fix(plan(f"{install} && npm test", change), files, **variables)
     assert why_wrong(checked) == ""
     assert [each.path for each in checked.changes] == ["a.test.js", "b.test.js", "shop.js"]
     assert checked.comparison == Comparison(

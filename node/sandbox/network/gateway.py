@@ -186,7 +186,7 @@ class Gateway:
             return [], set()
         addresses = list[str]()
         if server.port in WEB_PORTS.values():
-            addresses = await self._upstream.resolve(server)
+            addresses = await self._upstream.resolver.resolve(server.host)
             if not addresses and not self._upstream.find_proxy(scheme, server):
                 raise Unreachable("its name is unknown")
         interfaces = _list_interfaces()

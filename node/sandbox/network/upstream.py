@@ -2,11 +2,9 @@
 
 import base64
 import os
-import socket
 import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
-from functools import partial
 from typing import cast
 from urllib.parse import unquote, urlsplit
 
@@ -17,9 +15,9 @@ from aggregator.base.servers import WEB_PORTS, Server, read_server
 from aggregator.pulls.network.proxies import find_outgoing_proxy
 from node.sandbox.inside.workplace import TRUSTED
 from node.sandbox.network.relay import Header, HttpStream
+from node.sandbox.network.resolver import Resolver
 
 _CONNECT_SECONDS = 20  # A firewall may silently drop the connections to a server that is off.
-_LOOKUPS = 8  # The sandbox's DNS lookups have their own threads, so that they cannot use up the node's.
 
 
 class Unreachable(Exception):
@@ -34,20 +32,11 @@ class Upstream:
 
     def __init__(self, variables: Mapping[str, str]) -> None:
         self._variables = variables
-        self._lookups = trio.CapacityLimiter(_LOOKUPS)
+        self.resolver = Resolver()
         self._tls: ssl.SSLContext | None = None
 
     def find_proxy(self, scheme: str, server: Server) -> str:
         return find_outgoing_proxy(self._variables, scheme, server)
-
-    async def resolve(self, server: Server) -> list[str]:
-        """The server's IP addresses. The list is empty if its name is unknown."""
-        look_up = partial(socket.getaddrinfo, *server, type=socket.SOCK_STREAM)
-        try:
-            found = await trio.to_thread.run_sync(look_up, abandon_on_cancel=True, limiter=self._lookups)
-        except OSError, UnicodeError:
-            return []
-        return [str(address[0]) for *_, address in found]
 
     async def open_tunnel(self, server: Server, addresses: Sequence[str] = ()) -> trio.abc.Stream:
         """A stream that leads to the server itself."""
@@ -85,7 +74,7 @@ class Upstream:
 
     async def _dial(self, server: Server, addresses: Sequence[str] = ()) -> trio.SocketStream:
         """It connects to the addresses that were judged, because a second lookup might give other ones."""
-        addresses, reason = addresses or await self.resolve(server), "its name is unknown"
+        addresses, reason = addresses or await self.resolver.resolve(server.host), "its name is unknown"
         for address in addresses:
             reason = "timed out"
             with trio.move_on_after(_CONNECT_SECONDS / min(len(addresses), 4)):

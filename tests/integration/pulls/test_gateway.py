@@ -22,7 +22,7 @@ from node.sandbox.network import gateway as gateway_module
 from node.sandbox.network import models
 from node.sandbox.network.gateway import Gateway, Network
 from node.sandbox.network.models import ModelServer
-from node.sandbox.network.upstream import Upstream
+from node.sandbox.network.resolver import Resolver
 from tests.integration.pulls.test_sandbox import repository
 from tests.needs import needs_sandbox
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
@@ -35,10 +35,10 @@ ASK = "POST /model/chat/completions HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer
 
 @pytest.fixture(autouse=True)
 def no_dns(monkeypatch):
-    async def resolve(_, server):
-        return ["127.0.0.1"] if server.is_loopback or server.host == "rebound.test" else []
+    async def resolve(_, host):
+        return ["127.0.0.1"] if host in ("127.0.0.1", "localhost", "rebound.test") else []
 
-    monkeypatch.setattr(Upstream, "resolve", resolve)
+    monkeypatch.setattr(Resolver, "resolve", resolve)
 
 
 async def start_mock(nursery, answer=OK, tls=None):

@@ -184,7 +184,7 @@ def test_directory_with_a_credential_file_is_refused(tmp_path, name):
     file = tmp_path / name
     file.parent.mkdir()
     file.write_text("secret")
-    with pytest.raises(Refused, match=f"cannot list {file.parent}, because its file {file.name} "):
+    with pytest.raises(Refused, match=f"cannot list {file.parent}, because its file '{file.name}' "):
         refuse_credentials(["/absent", str(file.parent)])
 
 

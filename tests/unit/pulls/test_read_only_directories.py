@@ -188,12 +188,16 @@ def test_directory_with_a_credential_file_is_refused(tmp_path, name):
         refuse_credentials(["/absent", str(file.parent)])
 
 
-def test_ordinary_directories_hold_no_credential_file(tmp_path):
+def test_ordinary_directories_are_allowed_until_one_gets_a_credential_file(tmp_path):
     names = "model/tokenizer.json model/config.json model/tokens.txt bin/env data/token/a shop/.env/pyvenv.cfg"
     for name in names.split():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text("text")
-    refuse_credentials([str(each) for each in tmp_path.rglob("*") if each.is_dir()])
+    directories = [str(each) for each in tmp_path.rglob("*") if each.is_dir()]
+    refuse_credentials(directories)
+    (tmp_path / "model/token").write_text("secret")
+    with pytest.raises(Refused, match="model, because its file 'token'"):
+        refuse_credentials(directories)
 
 
 def test_bubblewrap_gets_no_directory_that_it_cannot_reach(tmp_path):

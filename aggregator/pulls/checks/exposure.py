@@ -1,7 +1,7 @@
 """Decides whether CI would give something worth stealing to a change that no person has seen.
 
 Error text can steer the coding agent, and CI runs the agent's code as soon as it is pushed. A job is exposed if it has
-a secret, a write permission or a self-hosted runner. Whatever the files leave open counts as exposed.
+a secret, a write permission or a self-hosted runner. If the files cannot tell, the job counts as exposed.
 """
 
 import re

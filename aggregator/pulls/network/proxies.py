@@ -26,7 +26,7 @@ def remove_proxies(variables: Mapping[str, str]) -> dict[str, str]:
 def list_gateway_variables() -> dict[str, str]:
     url = f"http://{GATEWAY}"
     usual = {"http_proxy": url, "https_proxy": url, "no_proxy": _OWN_SERVERS}
-    # Node.js reads the usual variables only if it is told to, and Yarn from version 2 on never reads them.
+    # Node.js reads the usual variables only with `NODE_USE_ENV_PROXY`. Yarn 2 and later have their own variables.
     special = {"NODE_USE_ENV_PROXY": "1", "YARN_HTTP_PROXY": url, "YARN_HTTPS_PROXY": url}
     return usual | {name.upper(): value for name, value in usual.items()} | special
 

@@ -6,7 +6,7 @@ proxy, which also stands in for the models' servers. Each further socket leads t
 """
 
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -31,7 +31,7 @@ log = structlog.get_logger("pulls")
 
 
 class Network(NamedTuple):
-    """What the sandbox may reach besides public web servers and the HTTP addresses in its variables."""
+    """The sandbox may reach these servers, in addition to public web servers and the URLs in its variables."""
 
     hosts: Sequence[str] = ()
     models: Mapping[str, ModelServer] = MappingProxyType({})  # by the name in `name_route`
@@ -123,14 +123,17 @@ class Gateway:
     async def _handle(
         self, client: trio.SocketStream, target: Server | None, slots: trio.Semaphore
     ) -> None:
-        """Whatever the sandbox or a server sends, only this connection ends."""
+        """An error ends only this connection, so neither the sandbox nor a server can crash the node."""
         try:
-            with suppress(Exception), client.socket:
+            with client.socket:
                 if target is None:
                     await self._answer(HttpStream(client, h11.SERVER))
                     return
                 async with await self._upstream.open_tunnel(target) as server:
                     await splice(client, server)
+        except Exception as error:
+            # The error's text may quote a header with a key, so only its type is logged.
+            log.debug("a connection from the sandbox has broken", error=type(error).__name__)
         finally:
             slots.release()
 

@@ -1,6 +1,6 @@
 """Resolve host names for the sandbox, and remember the answers.
 
-Yarn opens a connection for each package. A lookup for each connection would exceed the rate limit of a DNS server.
+Yarn opens a connection for each package. A lookup for each connection can overload the DNS server.
 """
 
 import math
@@ -10,7 +10,7 @@ from functools import lru_cache, partial
 
 import trio
 
-_THREADS = 8  # The lookups have their own threads, so that they cannot use up the node's.
+_THREADS = 8  # The lookups have their own threads, so that they cannot block the node's threads.
 _HOSTS = 256  # The resolver forgets the host that was used least recently.
 _ANSWER_SECONDS, _FAILURE_SECONDS = 60, 5
 

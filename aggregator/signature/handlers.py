@@ -4,7 +4,7 @@ Python links the two as it links any crash in an `except` block. But `except Exc
 every bug below it behind one name, so the caught exception must count as a cause. Only stack traces and their source
 lines decide, because the library, the SDKs and printed tracebacks all have them.
 
-The handler's line must begin with `raise` and the exception's type, and the caught exception must have passed through
+The handler's line must begin with `raise`, and the caught exception must have passed through
 another function of the program. Even then, the message of a library's parsing or validation error is ignored.
 """
 
@@ -14,6 +14,8 @@ from aggregator.records.record import ExceptionInfo, Frame, Link, bare_name
 from aggregator.signature.frames import APP, place_of
 
 _RAISE = re.compile(r"raise[ (]++([\w.]{1,300}+)")
+_CLASS = re.compile(r"_?[A-Z]++[a-z]")
+_CRASHES = ("AttributeError", "IndexError", "KeyError", "NameError", "TypeError", "UnboundLocalError")
 _BAD_INPUT = ("DecodeError", "ParseError", "ParserError", "ScannerError", "ValidationError")
 
 
@@ -37,9 +39,13 @@ def is_raised_for(raised: ExceptionInfo, caught: ExceptionInfo) -> bool:
     frame, handler = raised.frames[-1], caught.frames[0]
     if (frame.file, frame.function) != (handler.file, handler.function):
         return False
-    # The type differs if the statement itself has crashed, as in `raise Refused(error.reason)`.
-    statement = _RAISE.match(frame.source.lstrip())
-    return bool(statement) and bare_name(raised.type) in statement[1].split(".")
+    if not (statement := _RAISE.match(frame.source.lstrip())):
+        return False
+    kind, names = bare_name(raised.type), statement[1].split(".")
+    if kind in names:
+        return True
+    # A helper or a variable gives the exception, unless the statement has crashed, as in `raise Refused(e.reason)`.
+    return not _CLASS.match(names[-1]) and kind not in _CRASHES
 
 
 def is_translated_input(caught: ExceptionInfo) -> bool:

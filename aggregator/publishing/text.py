@@ -67,6 +67,7 @@ _KINDS = {
 }
 _TOKEN = re.compile("|".join(f"(?P<{kind}>{pattern})" for kind, pattern in _KINDS.items()))
 _BEFORE_KEY = re.compile(r"[{,]\s*+\Z")
+_AFTER_NAME = (" object", " is a required property")  # These words follow a quoted type or field.
 _NO_SENTENCE = re.compile(r"""(?<!\w)(?:['"]|--?\w)""")  # It has quotes, or the options of a command.
 _SEVERAL_OMITTED = re.compile(rf"{OMITTED}(?:[ ,.&\-]{{0,3}}+{OMITTED})++")
 # Chinese and Japanese have no spaces, so a word ends where a gap begins.
@@ -144,7 +145,7 @@ class Reducer:
     def _show_quoted(self, text: str, before: str, after: str, allowed: Allowed) -> str:
         start = 2 if text.startswith("b") else 1
         inner = text[start:-1]
-        if is_introduced_name(inner, "type " if after.startswith(" object") else before):
+        if is_introduced_name(inner, "type " if after.startswith(_AFTER_NAME) else before):
             return text
         is_key = after.startswith(":") and _BEFORE_KEY.search(before)
         allowed = Allowed.ORDINARY if is_key else min(allowed, self._rate_gap(inner))

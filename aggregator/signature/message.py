@@ -196,6 +196,8 @@ _AFTER = (
         " is null",
         " has already been declared",
     ),
+    # jsonschema
+    " is a required property",
     # programs that ended
     *(" exited with status ", " was ended by ", " not found (exit status "),
 )

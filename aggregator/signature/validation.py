@@ -4,6 +4,8 @@ pydantic lists a complaint for each bad field and row, and quotes the input, whi
 counts only up to the field and the kind of its first complaint. The rest is replaced by its most common form, so that
 a single complaint about a short text keeps the name that earlier releases gave it.
 
+jsonschema names a missing field first, and goes on with the schema and the input.
+
 marshmallow and others print a map from fields to complaints. All of its words are quoted, so masking leaves none.
 """
 
@@ -30,7 +32,8 @@ _NO_WORDS = re.compile(
 
 
 def keep_first_complaint(message: str) -> str:
-    """Return a message of pydantic without its input and its later complaints. Any other message stays as it is."""
+    """Return a message of pydantic or jsonschema without its input and its later complaints. Other messages stay."""
+    message = message.partition("\n\nFailed validating 'required' in schema")[0]
     if "'loc': (" in message:
         message = _LISTED.sub(_write_listed, message, count=1)
     heading = _HEADING.search(message) if " validation error" in message else None

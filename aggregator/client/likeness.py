@@ -1,6 +1,7 @@
 """Compares the messages of errors from one place, for a queue that has no room for a record of each message.
 
-Each function returns the part of a message that must be equal. Only the first function never combines two errors.
+Each function returns the part of a message that must be equal. The first function combines two errors only if they
+differ in nothing but a numeric code without a label, which the node recognises by its source line.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ from aggregator.output.http_status import find_status
 # The group matches texts whose digits may name an error: a quotation, an error code, the base of a number, or an HTTP
 # status. The next alternative matches a UUID or a number that is not part of a word, a date, an address or a version.
 _VALUE = re.compile(
-    r"""(?<![\w.\-])(?:('[^']{0,200}+'|"[^"]{0,200}+"|(?i:errno|winerror|base|http)[ /][\d.]++|[45]\d\d(?![\w\-]))"""
+    r"""(?<![\w.\-])(?:('[^']{0,200}+'|"[^"]{0,200}+"|(?i:errno|winerror|base|http|code:?)[ /=][\d.]++"""
+    r"|[45]\d\d(?![\w\-]))"
     r"|(?<!:)(?<!\d/)(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9]{1,19}+(?:\.[0-9]{1,19}+)?)"
     r"(?![\w\-]|[.:]\w|/\d))"
     r"|(?<=[A-Za-z][\-_])[0-9]{5,19}+(?![\w\-]|[.:/]\w)"  # a long id, as in `ORD-70401`

@@ -31,8 +31,8 @@ from aggregator.records.severity import severity_of
 from aggregator.redact.assignments import NEEDLES, may_name_secret
 from aggregator.signature.cause import find_cause
 from aggregator.signature.message import READ
-from aggregator.signature.s1 import WHOLE_MESSAGES
 from aggregator.signature.source import find_formats
+from aggregator.signature.templates import WHOLE_MESSAGES
 
 RESERVED = 48  # If the source lines of a record name more values than this, no value is free.
 

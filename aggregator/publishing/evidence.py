@@ -9,7 +9,7 @@ from aggregator.redact.gaps import GAP, OMITTED, find_literals, list_words
 from aggregator.signature.commands import find_command
 from aggregator.signature.missing import find_missing, find_missing_in_database
 from aggregator.signature.s1 import find_chain
-from aggregator.signature.source import find_formats
+from aggregator.signature.source import find_code, find_formats
 
 # A message or a log may quote another stack trace, whose frames are code, too.
 _PRINTED_FRAME = re.compile(
@@ -28,6 +28,7 @@ _QUOTED_CODE = re.compile(
     r"|TypeError: Cannot destructure property '\w++' of '[^'\n]++'"
     r"|Error: Cannot find module '[^'\n]++'"
 )
+_CONSTANT = re.compile(r"[A-Za-z]++(?:_[A-Za-z]++)++")
 _SUBSCRIPT = re.compile(r"""\[(['"])\w++\1\]""")  # Its closing quote would seem to begin a string.
 _ESCAPE = re.compile(r'\\[nt"]')  # JSON and `repr` put a whole stack trace on one line.
 _UNESCAPED = {r"\n": "\n", r"\t": "\t", r"\"": '"'}
@@ -50,12 +51,15 @@ def list_code_words(record: ErrorRecord, texts: Iterable[str]) -> frozenset[str]
 
 
 def _name_subjects(record: ErrorRecord) -> Iterator[str]:
-    """Yield the module, command, column, table or variable that the error is about."""
+    """Yield the module, command, column, table, variable or code of an answer that the error is about."""
     kinds = [(each.type, each.frames) for each in record.exceptions] or [(record.type, [])]
     for index, (kind, frames) in enumerate(kinds):
         message = record.message_of(index)
         if quoted := _QUOTED_CODE.match(f"{kind.rpartition('.')[2]}: {message}"):
             yield quoted[0]
+        # A code such as `insufficient_funds` is a constant of the server. A single word or a number may be a value.
+        if frames and _CONSTANT.fullmatch(code := find_code(message, frames[-1].source)):
+            yield code
         yield from (
             each.name for each in (find_missing(kind, message, frames), find_command(message)) if each
         )

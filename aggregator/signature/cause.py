@@ -25,16 +25,8 @@ from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import APP, place_of
 from aggregator.signature.missing import find_missing, find_missing_in_database
-from aggregator.signature.s1 import (
-    CI_FINGERPRINT,
-    describe,
-    describe_status,
-    digest,
-    find_chain,
-    is_fault,
-    template_of,
-    type_of,
-)
+from aggregator.signature.s1 import CI_FINGERPRINT, describe, digest, find_chain, is_fault, type_of
+from aggregator.signature.templates import describe_codes, template_of
 
 JOB_FINGERPRINT = "scheduled-job"  # its first part. A missed run has no known cause
 HASH_BYTES = 8
@@ -170,7 +162,7 @@ def _hash_exception(record: ErrorRecord, index: int) -> str:
     if not exception.frames or find_missing(exception.type, record.message_of(index), exception.frames):
         return ""
     place, template = place_of(exception.frames[-1], record), template_of(record, index)
-    statuses = [status for _, status in describe_status(record, index)]
+    statuses = [status for _, status in describe_codes(record, index)]
     # Every failed lookup in pandas is `KeyError: <q>` in one function, so unrelated bugs would form an outage.
     if place.rank != APP and _PLACEHOLDER.match(template) and not statuses:
         return ""

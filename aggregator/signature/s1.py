@@ -4,9 +4,9 @@
     exceptions with frames     ->  types and templates of the chain, frames of the root exception
     neither                    ->  type and template of the message
 
-Source lines, absolute paths and values in messages are never hashed, except an HTTP status. Neither are frames of
-libraries if the program has frames of its own. A line number counts only in a Rust panic that names no function, and a
-column only in a function whose name was minified.
+Source lines, absolute paths and values in messages are never hashed, except an HTTP status and a reason. Neither
+are frames of libraries if the program has frames of its own. A line number counts only in a Rust panic that names no
+function, and a column only in a function whose name was minified.
 
 The chain runs from the exception that was raised to its causes, and then to contexts. A cause follows `raise … from`,
 or is a context that `handlers` recognises. The last cause is the *root exception*, which says where the error is. If it
@@ -18,7 +18,6 @@ Messages are redacted first, so a record and its redacted copy have the same nam
 
 import re
 from collections.abc import Sequence
-from functools import lru_cache
 from hashlib import blake2b
 from typing import NamedTuple
 from unicodedata import normalize
@@ -29,24 +28,27 @@ from aggregator.base.steps import Slowly, finish
 from aggregator.base.text import one_line
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import TITLE_BYTES, clip
-from aggregator.output.http_status import find_status
 from aggregator.records.dependency_logs import outline_message
-from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
-from aggregator.redact import REDACTED, redact_for_signature, redact_public, redact_text
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, bare_name
+from aggregator.redact import redact_public
 from aggregator.redact.call_log import cut_call_log
-from aggregator.redact.sql import mask_sql
-from aggregator.signature import browsers, minified
+from aggregator.signature import minified
 from aggregator.signature.ci_title import make_ci_title
 from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
 from aggregator.signature.handlers import find_link, is_translated_input
-from aggregator.signature.message import READ, make_template
 from aggregator.signature.missing import Missing, find_missing, find_missing_in_database
-from aggregator.signature.source import has_format, replace_words
-from aggregator.signature.structures import find_words
+from aggregator.signature.templates import (
+    Lines,
+    describe_codes,
+    has_exception,
+    redact_for_title,
+    redact_message,
+    template_of,
+    without_values,
+)
 from aggregator.signature.title import make_title, name_file, name_place
 from aggregator.signature.top_level import without_top_level
-from aggregator.signature.validation import has_no_words
 from aggregator.signature.wrappers import (
     find_telling,
     unwrap_celery,
@@ -57,20 +59,13 @@ from aggregator.signature.wrappers import (
 VERSION = "s1"
 CI_FINGERPRINT = "github-actions"  # its first part
 FAULT_FINGERPRINT = "machine-fault"  # The kind of fault and a hash of the machine's name follow.
-WHOLE_MESSAGES = 4  # of a chain; less is read of the others, so that a record costs little
 FRAMES_AT_ONCE = 32
 NAME_BYTES = 16
 RELATED_KEY_BYTES = 8
 
-_KEY = re.compile(r"'.{1,64}'", re.DOTALL)
 _SYNTAX_ERRORS = ("SyntaxError", "IndentationError", "TabError")
 _SYNTAX_PLACE = re.compile(r" \(([^<>()]{1,200}), line \d{1,9}\)\Z")
 _LONG_NUMBER = re.compile(r"(?=[a-f]{0,8}\d)[0-9a-f]{6,}+|\d{3,}+")
-# Java adds the value to the packages and classes of the enum. The value may have any characters.
-_ENUM_VALUE = re.compile(
-    r"(No enum constant (?>(?:[a-z_][\w$]{0,99}+\.){0,30})(?>(?:[A-Z][\w$]{0,99}+\.){0,9}))"
-    r"(?<=\.)(?>(?:[^\n\"']|'(?=\w))*)"
-)
 _OVERFLOW_TYPES = ("StackOverflowError", "StackOverflowException")
 _OVERFLOW_TEXTS = (
     "Maximum call stack size",
@@ -78,10 +73,7 @@ _OVERFLOW_TEXTS = (
     "stack overflow",
     "Maximum function nesting",
 )
-_NO_FRAME = Frame()
 _WITHOUT_PACKAGE = ("", "builtins", "exceptions", "__main__", "__mp_main__")
-
-Lines = list[tuple[str, str]]  # (label, text)
 
 
 class Signed(msgspec.Struct, frozen=True):
@@ -112,11 +104,6 @@ class Description(NamedTuple):
     path: Sequence[Place] = ()  # These are the frames that count, the outermost first.
 
 
-def has_exception(record: ErrorRecord) -> bool:
-    """The stack trace of a mere message is shown, but does not name it."""
-    return bool(record.exceptions) and record.exceptions[0].type != MESSAGE
-
-
 def is_ci_job(record: ErrorRecord) -> bool:
     return record.fingerprint[:1] == [CI_FINGERPRINT] and not record.exceptions
 
@@ -139,7 +126,7 @@ def describe(record: ErrorRecord) -> Slowly[Description]:
         is_phrase = " " in record.type
         kind = record.type if is_phrase else type_of(ExceptionInfo(record.type_name))
         lines = [("type", kind), ("message", template_of(record, 0))]
-        lines += describe_status(record, 0)
+        lines += describe_codes(record, 0)
         lines += _describe_subject(ExceptionInfo(record.type), record.message)
         described = Description(lines, NOWHERE, find_missing(record.type, record.message, ()))
     # A column must not rename an error whose fingerprint contains `{{ default }}`.
@@ -199,13 +186,19 @@ def _choose_title(record: ErrorRecord, described: Description) -> tuple[str, str
     is_cause = index and index not in find_chain(record.exceptions).contexts
     if is_cause and (path := locate(record, find_chain(record.exceptions, index))[1]):
         place = path[-1] if path[-1].rank >= place.rank else place
-    message, where = _without_values(record, index, "…"), name_place(place.shown_module, place.function)
+    message, where = (
+        without_values(record, index, "…", keeps_code=True),
+        name_place(place.shown_module, place.function),
+    )
     if broken := _find_broken_file(kind, message):
         message, where = message[: broken.start()], name_file(broken[1])
     elif record.exceptions and (frame := _find_bare_panic(record.exceptions[index])):
         where = name_file(f"{frame.file}:{frame.line}")
-    status = next((text for label, text in described.lines if label == "status"), "")
-    return make_title(kind, _redact_for_title(message), where, status), where
+    codes = dict(reversed(described.lines))  # The outermost exception wins.
+    title = make_title(
+        kind, redact_for_title(message), where, codes.get("status", ""), codes.get("code", "")
+    )
+    return title, where
 
 
 def digest(parts: list[str], size: int) -> str:
@@ -256,7 +249,7 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
         lines.append(("type", "RangeError" if is_firefox else types[index]))
         if not is_translated_input(record.exceptions[index]):
             lines.append(("message", template_of(record, index)))
-            lines += describe_status(record, index)
+            lines += describe_codes(record, index)
             lines += _describe_subject(record.exceptions[index], record.message_of(index))
         if index != root:
             raised = _last_place(_path_of(record, index))
@@ -297,20 +290,10 @@ def _write_places(record: ErrorRecord, index: int, path: list[Place]) -> list[st
     return sorted(texts) if bundles and _is_overflow(record, index) else texts
 
 
-def describe_status(record: ErrorRecord, index: int) -> Lines:
-    """The HTTP status. It is not in the template, so that the text of a pattern matches any."""
-    message = record.message_of(index)
-    if not find_status(message, "") or find_command(message):
-        return []
-    kind = record.exceptions[index].type if index else record.type_name
-    status = find_status(_redact(message[:READ]), f"{kind} {template_of(record, index)}")
-    return [("status", status)] if status else []
-
-
 def _describe_subject(exception: ExceptionInfo, message: str) -> Lines:
     """The command, file or line that failed, if the frames do not tell."""
     if command := find_command(message):
-        return [("command", _redact(command.name))]
+        return [("command", redact_message(command.name))]
     if broken := _find_broken_file(exception.type, message):
         file = "<n>" if broken[1].startswith("tmp") else broken[1]
         return [("file", _LONG_NUMBER.sub("<n>", file))]
@@ -394,71 +377,3 @@ def type_of(exception: ExceptionInfo) -> str:
         if head == head.lower():  # the module stands before the name
             package, name = head, bare_name(name)
     return name if package in _WITHOUT_PACKAGE else f"{package}.{name}"
-
-
-def template_of(record: ErrorRecord, index: int) -> str:
-    """The template of the message of `exceptions[index]`, without secrets."""
-    message = record.message_of(index)
-    if not message:
-        return ""
-    if index < len(record.exceptions) and _names_key(record.exceptions[index], message):
-        return message
-    message = _without_values(record, index, "0")
-    kind = record.exceptions[index].type if record.exceptions else record.type
-    if kind in browsers.TYPES and not _last_frame(record, index).file.endswith(".py"):
-        message = browsers.in_words_of_v8(message, _last_frame(record, index).source)
-    return _make_template(message[: READ if index < WHOLE_MESSAGES else READ // 4])
-
-
-def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
-    """A message without the values that their form does not show: words, and the arguments of a command."""
-    message = normalize("NFC", cut_call_log(record.message_of(index)))
-    if command := find_command(message):
-        return command.message
-    if "No enum constant " in message:
-        message = _ENUM_VALUE.sub(rf"\g<1>{placeholder}", message)
-    frame = _last_frame(record, index)
-    is_bundle = bool(frame.file) and frame.file in minified.find_bundles(record.exceptions[index].frames)
-    message = minified.stable_message(message, frame, is_bundle)
-    if not frame.source or place_of(frame, record).rank != APP or not has_format(frame.source):
-        return message
-    # Programs redact before they send, and SDKs do not. Both must get one name.
-    redacted = _redact(message[:READ])
-    replaced = replace_words(redacted, normalize("NFC", frame.source), placeholder)
-    return message if replaced == redacted else replaced
-
-
-def _last_frame(record: ErrorRecord, index: int) -> Frame:
-    frames = record.exceptions[index].frames if has_exception(record) else ()
-    return frames[-1] if frames else _NO_FRAME
-
-
-def _names_key(exception: ExceptionInfo, message: str) -> bool:
-    """Whether a `KeyError` is about a key that the program itself names: `cart['price']`, and not `users[name]`.
-
-    Only the source lines tell. Without them a key is a value, because there may be one for each user.
-    """
-    if exception.type != "KeyError" or not _KEY.fullmatch(message):
-        return False
-    quoted = (message, f'"{message[1:-1]}"')
-    is_in_source = any(key in frame.source for frame in exception.frames for key in quoted)
-    return is_in_source and _redact(message) == message
-
-
-@lru_cache(maxsize=1_024)
-def _make_template(message: str) -> str:
-    redacted = _redact(message)
-    template = make_template(redacted)
-    if has_no_words(template) and (words := find_words(redacted)):
-        template = make_template(words)
-    return template.encode(errors="replace").decode()
-
-
-_redact = lru_cache(maxsize=64)(
-    redact_for_signature
-)  # a title and a template are made of the same message
-
-
-def _redact_for_title(message: str) -> str:
-    redacted = _redact(message[:READ])
-    return mask_sql(redact_text(message[:READ]) if REDACTED in redacted else redacted)

@@ -1,17 +1,21 @@
 """Values that only the source line shows: `marta` in the message of `raise Error(f"customer {login} has no address")`.
 
 A gap in a format may also take the reason of the failure, or a name of the program. These tell errors apart, so they
-stay. So does everything that the template replaces anyway, such as a number.
+stay. So does a value that the template replaces anyway, such as a number. A value that the template would replace
+only in part, such as `amber-homework-2`, is replaced as a whole.
 """
 
 import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from aggregator.signature.message import find_values
+from aggregator.output.http_status import find_status
+from aggregator.signature.message import find_values, make_template
+from aggregator.signature.reasons import is_code, read_field
 
 VALUE_WORDS = 4  # more are a sentence
 VALUE_CHARS = 80
+_JOIN_CHARS = 60  # The words of a joined collection stand for it as one variable of at most this length.
 
 _LITERAL = re.compile(
     r"(?<![\[\\])(?<!get\()(?:\b[fFrRs]{1,2}|\$)?([\"'`])(?![\])](?: ?[+,)]|\Z))"
@@ -28,7 +32,14 @@ _WORD = re.compile(r"[^\W\d_]{2}")
 _NAME_PART = re.compile(r"[A-Z]?[a-z]++")
 _CONSTANT = re.compile(r"\A(?:\w{1,40}+\.)?[A-Z][A-Z_\d]++\Z|__(?:qual)?name__|\btype(?:\(|of )")
 _SETTING = re.compile(r"(?i)\benv|variable|setting")
-_NUMBERED = re.compile(r"\A[A-Z]?[a-z][a-z._]++\d{1,4}\Z")  # a login, unlike `ORD-17`
+_QUOTES = "'\"`"
+# This matches `", ".join(sorted(columns))`, whose separator is no part of the format.
+_JOIN = re.compile(r"""(['"])[^'"]{0,8}+\1\.(join\((?:[^()]|\((?:[^()]|\([^()]*+\))*+\))*+\))""")
+_ITEM_END = re.compile(r"[,;] ?")
+_PLACEHOLDER = re.compile(r"<[a-z]{1,5}>")
+_LETTER = re.compile(r"[^\W\d_]")
+_OPENINGS = "'\"`([{<"  # A quotation or a container keeps its own placeholder.
+_EXIT = re.compile(r"(?i)\bexit")
 _REASONS = frozenset(
     """
     e ex exc err error errors errno exception reason cause why problem failure msg message detail details description
@@ -47,24 +58,65 @@ class Format(NamedTuple):
     gaps: list[str]  # the expressions that fill them
 
 
+class _Gap(NamedTuple):
+    before: str  # This text of the format precedes the gap.
+    expression: str
+    value: str
+
+
 def has_format(source: str) -> bool:
     return bool(_MAY_FORMAT.search(source) and find_formats(source))
 
 
-def replace_words(message: str, source: str, placeholder: str) -> str:
-    """`message` with `placeholder` for each word that the line `source` has filled in."""
+def replace_words(message: str, source: str, placeholder: str, keeps_code: bool = False) -> str:
+    """`message` with `placeholder` for each word that the line `source` has filled in.
+
+    An answer's message loses its quotes, because the template would take it for a value.
+    """
+    gaps, end = _fill_gaps(message, source)
+    parts, is_changed = list[str](), False
+    for gap in gaps:
+        value = gap.value
+        if _is_quoted_reason(gap):
+            value, is_changed = value[1:-1], True
+        elif _is_word(gap) and not (keeps_code and _read_code(gap)):
+            value, is_changed = placeholder, True
+        parts += (gap.before, value)
+    return "".join(parts) + end if is_changed else message
+
+
+def find_code(message: str, source: str) -> str:
+    """The code that the line `source` has read from an answer, or an empty text."""
+    gaps, _ = _fill_gaps(message, source)
+    return next((code for gap in gaps if (code := _read_code(gap))), "")
+
+
+def _read_code(gap: _Gap) -> str:
+    code = gap.value.strip(_QUOTES)
+    is_reason = read_field(gap.expression) == "code" and not _EXIT.search(gap.before)
+    return code if is_reason and is_code(code) else ""
+
+
+def _is_quoted_reason(gap: _Gap) -> bool:
+    is_quoted = len(gap.value) > 2 and gap.value[0] == gap.value[-1] in _QUOTES
+    return is_quoted and read_field(gap.expression) == "message"
+
+
+def _fill_gaps(message: str, source: str) -> tuple[list[_Gap], str]:
+    """The gaps of the format that has made `message`, and the text after them. A value includes its quotes."""
     quote = message[:1] if message[:1] == message[-1:] in "'\"" else ""  # of a KeyError
     for format in find_formats(source):
         values = _read_gaps(message.strip(quote), format.texts) or _read_gaps(message, format.texts)
         if values is None:
             continue
-        parts, is_changed = [format.texts[0]], False
-        for value, gap, text in zip(values, format.gaps, format.texts[1:], strict=True):
-            is_word = _is_word(value, gap, parts[-1])
-            is_changed = is_changed or is_word
-            parts += (placeholder if is_word else value, text)
-        return "".join(parts) if is_changed else message
-    return message
+        gaps, before = list[_Gap](), format.texts[0]
+        for value, expression, after in zip(values, format.gaps, format.texts[1:], strict=True):
+            if before and before[-1] == after[:1] in _QUOTES:
+                before, value, after = before[:-1], f"{after[0]}{value}{after[0]}", after[1:]
+            gaps.append(_Gap(before, expression, value))
+            before = after
+        return gaps, before
+    return [], message
 
 
 def _read_gaps(message: str, texts: list[str]) -> list[str] | None:
@@ -83,31 +135,46 @@ def _read_gaps(message: str, texts: list[str]) -> list[str] | None:
     return [*values, rest]
 
 
-def _is_word(value: str, gap: str, before: str) -> bool:
-    if not value[:1].isalpha() or len(value) > VALUE_CHARS or before.endswith(("'", '"', "`")):
+def _is_word(gap: _Gap) -> bool:
+    before, expression, value = gap
+    names = [name.lower() for name in _NAME_PART.findall(expression.partition("!")[0])] or [""]
+    if value[:1] in _OPENINGS or before.endswith(tuple(_QUOTES)) or _is_telling(gap, names):
         return False
-    names = [name.lower() for name in _NAME_PART.findall(gap.partition("!")[0])] or [""]
-    is_value = names[-1] in _VALUES
-    is_field = is_value and names[0] in ("message", "msg", "details")
-    if _CONSTANT.search(gap) or not (is_field or _REASONS.isdisjoint(names)):
+    is_list = "join" in names and " " not in _ITEM_END.sub("", value)
+    if len(value) > VALUE_CHARS and not is_list:
         return False
-    if names[-1] in _ANSWERS and len(names) > 1 and before.endswith(": "):
-        return False
-    if value.isupper() and (
-        "_" in value or _SETTING.search(before)
-    ):  # each setting needs its own repair
-        return False
-    words = value.split(", ")[0].split()
-    is_phrase = len(words) > 1 and words[-1].islower() and before.endswith((": ", "- ", "("))
-    if (is_phrase and not is_value) or len(words) > VALUE_WORDS:
-        return False
-    return bool(_NUMBERED.match(value)) or all(each.stands == each.text for each in find_values(value))
+    if all(each.stands == each.text for each in find_values(value)):
+        words = value.split(", ")[0].split()
+        is_phrase = len(words) > 1 and words[-1].islower() and before.endswith((": ", "- ", "("))
+        is_sentence = (is_phrase and names[-1] not in _VALUES) or len(words) > VALUE_WORDS
+        return value[0].isalpha() and not is_sentence
+    return (is_list or len(value.split()) == 1) and _is_masked_in_part(gap)
+
+
+def _is_telling(gap: _Gap, names: list[str]) -> bool:
+    """Whether the gap has a reason or a name of the program. `names` are the words of its expression."""
+    is_field = names[-1] in _VALUES and names[0] in ("message", "msg", "details")
+    if _CONSTANT.search(gap.expression) or not (is_field or _REASONS.isdisjoint(names)):
+        return True
+    if names[-1] in _ANSWERS and len(names) > 1 and gap.before.endswith(": "):
+        return True
+    # Each missing setting needs its own repair.
+    return gap.value.isupper() and bool("_" in gap.value or _SETTING.search(gap.before))
+
+
+def _is_masked_in_part(gap: _Gap) -> bool:
+    """Whether the template would keep some letters of the value. An HTTP status must stay readable."""
+    has_letters = _LETTER.search(_PLACEHOLDER.sub("", make_template(gap.value)))
+    has_status = find_status(gap.before + gap.value, "") != find_status(gap.before, "")
+    return bool(has_letters) and not has_status
 
 
 @lru_cache(maxsize=1_024)
 def find_formats(source: str) -> list[Format]:
     """The strings in a line that have both words and gaps. Strings that are added up are one."""
     formats: list[Format] = []
+    if "+" in source:
+        source = _JOIN.sub(lambda call: "_".join(_NAME_PART.findall(call[2]))[:_JOIN_CHARS], source)
     literals = list(_LITERAL.finditer(source))
     is_continued, end = False, 0
     for number, literal in enumerate(literals, 1):

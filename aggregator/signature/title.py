@@ -53,6 +53,7 @@ _DETAILS = (
     "File ",
     "at ",
     "For further",
+    "Failed validating",
     "^",
 )
 # Words that libraries add to those that matter: a text that each match contains, the expression, a replacement.
@@ -148,14 +149,17 @@ _SAME = re.compile(r"<n>(?:[\-_/+]<n>)+")
 
 
 @lru_cache(maxsize=1_024)
-def make_title(type_name: str, message: str, place: str, status: str = "") -> str:
+def make_title(type_name: str, message: str, place: str, status: str = "", code: str = "") -> str:
     """`<Type>: <message> in <place>` in at most `BYTES` bytes. `message` must be redacted.
 
-    It always shows the HTTP `status`, even if that is in a cause or at the end of a long message.
+    It always shows the HTTP `status` and the `code` of an answer, even if they are in a cause or at the end of a long
+    message.
     """
     message = hide_quoted_values(message)
-    title = _compose(type_name, message, place, "")
-    return title if status in title else _compose(type_name, message, place, f"HTTP {status}: ")
+    title = _compose(type_name, message, place, "", code)
+    start = "" if status in title else f"HTTP {status}: "
+    start += "" if one_line(code) in title else f"{code}: "
+    return _compose(type_name, message, place, start, code) if start else title
 
 
 def is_cut_before(type_name: str, message: str, part: str, place: str) -> bool:
@@ -168,12 +172,12 @@ def is_cut_before(type_name: str, message: str, part: str, place: str) -> bool:
     return text not in title or text == _write_message(message.partition(part)[0])
 
 
-def _compose(type_name: str, message: str, place: str, start: str) -> str:
+def _compose(type_name: str, message: str, place: str, start: str, code: str = "") -> str:
     is_command = " " in type_name and not place  # `backup.sh failed`, as `aggregator exec` says
     name = type_name if is_command else _name_type(type_name)
     kind = _cut(_escape_name(name) or "Error", COMMAND_CHARS if is_command else PART_CHARS)
     end = f" in {place}" if place else ""
-    text = (start + _write_message(message, with_paths=is_command)).rstrip(".:;, ")
+    text = (start + _write_message(message, with_paths=is_command, code=code)).rstrip(".:;, ")
     if not text:
         return _cut_bytes(f"{kind}{end}")
     room = min(MESSAGE_CHARS, BYTES - len(kind) - len(end) - 2)
@@ -184,12 +188,14 @@ def _compose(type_name: str, message: str, place: str, start: str) -> str:
     return _cut_bytes(title)
 
 
-def _write_message(message: str, with_paths: bool = False) -> str:
+def _write_message(message: str, with_paths: bool = False, code: str = "") -> str:
     """Return the message as a title shows it. A long text has its end only if that is a quoted name."""
     message = message.replace("%40", "@")  # an e-mail address from a URL
     words = _choose_words((find_words(message) or message)[:READ])
     has_name = _FINAL_NAME.search(words.rstrip(".")[-MESSAGE_CHARS:])
-    text = _replace_values(words, with_paths=with_paths, chars=READ if has_name else MESSAGE_CHARS)
+    text = _replace_values(
+        words, with_paths=with_paths, chars=READ if has_name else MESSAGE_CHARS, code=code
+    )
     return one_line(hide_personal(text) if _MAY_BE_PERSONAL.search(text) else text).rstrip(".:;, ")
 
 
@@ -283,13 +289,19 @@ def _join_first_lines(message: str) -> str:
 
 
 def _replace_values(
-    text: str, with_quotes: bool = True, with_paths: bool = False, chars: int = MESSAGE_CHARS
+    text: str,
+    with_quotes: bool = True,
+    with_paths: bool = False,
+    chars: int = MESSAGE_CHARS,
+    code: str = "",
 ) -> str:
     """The result may end after `chars` characters. `with_paths` keeps short paths, which a command needs."""
     title, end = "", 0
     for value in find_values(text, with_quotes):
         is_path = with_paths and value.rule in ("path", "quoted") and len(value.text) <= PART_CHARS
-        is_kept = is_path and _SHORT_PATH.fullmatch(value.text)
+        is_kept = (is_path and _SHORT_PATH.fullmatch(value.text)) or (
+            code and code == value.text.strip("'\"")
+        )
         title += text[end : value.start] + (value.text if is_kept else _replace_value(text, value))
         end = value.end
         if len(title) > chars:  # the rest would be cut off

@@ -12,7 +12,8 @@ import re
 from aggregator.grouping.patterns.words import find_codes
 from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.signature.frames import APP, place_of
-from aggregator.signature.s1 import digest, find_chain, has_exception, template_of
+from aggregator.signature.s1 import digest, find_chain
+from aggregator.signature.templates import has_exception, template_of
 from aggregator.signature.wrappers import with_worker_frames
 
 KEY_BYTES = 8

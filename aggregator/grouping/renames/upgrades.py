@@ -26,7 +26,7 @@ from aggregator.knowledge.first_seen import find_first_seen
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.records.stamp import read_version
-from aggregator.signature.s1 import has_exception
+from aggregator.signature.templates import has_exception
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person
 from aggregator.state.links import Link

@@ -10,7 +10,7 @@ from aggregator.grouping.patterns.statement import read_statement
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sentry import read_event
 from aggregator.signature import sign
-from aggregator.signature.s1 import describe_status
+from aggregator.signature.templates import describe_codes
 from aggregator.state.patterns import Pattern
 
 STATUSES = (401, 404, 503)
@@ -58,7 +58,7 @@ def test_status_counts_in_name_and_title(text):
     ],
 )
 def test_other_numbers_and_messages_with_the_phrase_keep_their_names(text):
-    assert [describe_status(fill(text, status), 0) for status in STATUSES] == [[]] * 3
+    assert [describe_codes(fill(text, status), 0) for status in STATUSES] == [[]] * 3
 
 
 @pytest.mark.parametrize("values", [STATUSES, ("KeyError('a')", "OSError(5, 'a')", "OSError(28, 'a')")])

@@ -8,7 +8,7 @@ import pytest
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.signature.message import make_template
-from aggregator.signature.s1 import template_of
+from aggregator.signature.templates import template_of
 
 LINK = "    For further information visit https://errors.pydantic.dev/2.11/v/"
 NO_DATE = "Input should be a valid date or datetime, "

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import contextlib
 import sys
+from itertools import pairwise
+from traceback import walk_tb
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -142,6 +144,17 @@ def _find_task(extra: Map) -> Map:
             job = jobs.get_current_job()
             return {"name": job.func_name, "id": job.id} if job else {}
     return {}
+
+
+def has_async_job_timed_out(exception: BaseException) -> bool:
+    """While a coroutine of RQ waits, the stack trace shows only the event loop, so it cannot tell the jobs apart."""
+    if type(exception).__name__ != "JobTimeoutException":
+        return False
+    frames = (frame for frame, _ in walk_tb(exception.__traceback__))
+    return any(
+        caller.f_code.co_name == "_execute" and callee.f_globals.get("__package__") == "asyncio"
+        for caller, callee in pairwise(frames)
+    )
 
 
 def find_task_arguments() -> Map:

@@ -9,17 +9,9 @@ from aggregator.redact import redact_text
 from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import Place, place_of
 from aggregator.signature.message import READ, replaced_values
-from aggregator.signature.s1 import (
-    Signed,
-    describe,
-    find_chain,
-    has_exception,
-    is_ci_job,
-    locate,
-    sign,
-    template_of,
-    type_of,
-)
+from aggregator.signature.s1 import Signed, describe, find_chain, is_ci_job, locate, sign, type_of
+from aggregator.signature.templates import has_exception, template_of
+from aggregator.signature.time_limits import find_time_limit
 from aggregator.signature.top_level import without_top_level
 from aggregator.signature.wrappers import with_worker_frames
 
@@ -43,11 +35,15 @@ def explain(record: ErrorRecord) -> Explanation:
     signed = sign(record)
     if is_ci_job(record):
         return Explanation(_explain_job(record) + _list_names(signed), signed)
-    if has_exception(record):
-        steps = _explain_types(record) + _explain_frames(record)
+    if find_time_limit(record):
+        steps = [
+            Step("type", "a time limit: grouped by its task, not by the place where the time ran out")
+        ]
+    elif has_exception(record):
+        steps = _explain_types(record) + _explain_frames(record) + _explain_messages(record)
     else:
         steps = [Step("type", f"{record.type_name}, without exceptions: grouped by message")]
-    steps += _explain_messages(record)
+        steps += _explain_messages(record)
     steps += [Step("hashed", f"{label}: {text}") for label, text in described.lines]
     if described.missing:
         steps.append(Step("missing", f"{described.missing.kind} {described.missing.name}"))

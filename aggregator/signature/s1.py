@@ -2,6 +2,7 @@
 
     fingerprint of the client  ->  its parts; `{{ default }}` is replaced by the name that the record has without it
     exceptions with frames     ->  types and templates of the chain, frames of the root exception
+    a task's time limit        ->  its type, and the function of the task
     neither                    ->  type and template of the message
 
 Source lines, absolute paths and values in messages are never hashed, except an HTTP status and a reason. Neither
@@ -47,6 +48,7 @@ from aggregator.signature.templates import (
     template_of,
     without_values,
 )
+from aggregator.signature.time_limits import find_time_limit, word_title
 from aggregator.signature.title import make_title, name_file, name_place
 from aggregator.signature.top_level import without_top_level
 from aggregator.signature.wrappers import (
@@ -117,6 +119,13 @@ def describe(record: ErrorRecord) -> Slowly[Description]:
     # The text of a web page must not pass for an HTTP status or a missing command.
     message, *messages = map(cut_call_log, (record.message, *record.messages))
     record = msgspec.structs.replace(record, message=message, messages=messages)
+    if limit := find_time_limit(record):
+        index, task = limit
+        lines = [
+            ("type", type_of(record.exceptions[index])),
+            ("frame", f"{task.module} {task.function}"),
+        ]
+        return Description(lines, task, None, record.exceptions[0].frames, [task])
     if has_exception(record):
         described = yield from _describe_chain(record, find_chain(record.exceptions))
         if record.type and bare_name(record.type) != bare_name(record.exceptions[0].type):
@@ -180,6 +189,11 @@ def _choose_title(record: ErrorRecord, described: Description) -> tuple[str, str
     if is_fault(record):  # The message is the evidence, which differs between reports.
         return clip(one_line(redact_public(record.type_name)), TITLE_BYTES), ""
     place = described.place
+    if limit := find_time_limit(record):
+        where = name_place(place.shown_module, place.function)
+        return make_title(
+            record.exceptions[limit[0]].type, redact_for_title(word_title(record, place)), where
+        ), where
     index = find_telling(record, name_place(place.shown_module, place.function))
     kind = record.exceptions[index].type if index else record.type_name
     # A context may give the title its words, but it does not say where the error is.

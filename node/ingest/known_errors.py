@@ -26,6 +26,7 @@ from aggregator.grouping.patterns.statement import read_statement
 from aggregator.grouping.probes import find_freedom
 from aggregator.machines.faults import may_be_evidence
 from aggregator.machines.wordings import FaultKind, match_wording
+from aggregator.records.fields import as_map, as_text
 from aggregator.records.record import BadRecord, ErrorRecord, complete, decode_as_sent
 from aggregator.records.severity import severity_of
 from aggregator.signature.cause import find_cause
@@ -128,7 +129,10 @@ class Miss(NamedTuple):
 
 
 def _without_details(record: ErrorRecord) -> ErrorRecord:
-    return replace(record, context={}, logs=[], log_formats=[], own_formats=[], code_words=[])
+    """The task's name stays, because the title of a time limit shows it."""
+    name = as_text(as_map(record.context.get("task")).get("name"))[: limits.NAME_CHARS]
+    task = {"task": {"name": name}} if name else {}
+    return replace(record, context=task, logs=[], log_formats=[], own_formats=[], code_words=[])
 
 
 def _check_occurrence(sent: Sent) -> None:

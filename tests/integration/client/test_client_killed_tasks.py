@@ -1,5 +1,6 @@
 """Real workers of Celery and RQ lose the processes of their tasks, or get tasks that they do not know."""
 
+import re
 from collections import Counter
 
 import pytest
@@ -98,3 +99,36 @@ def test_each_killed_rq_job_is_one_error_that_names_its_function(tmp_path):
         "WorkerLostError: mill.sift ended with signal 9 (SIGKILL)": 1,
         "WorkerLostError: os._exit ended with exit code 3": 1,
     }
+
+
+@pytest.mark.long
+def test_each_rq_job_that_reaches_its_time_limit_is_one_error(tmp_path):
+    """The jobs set off their own timers, so that the test need not wait."""
+    (tmp_path / "mill.py").write_text(
+        "import asyncio, signal\n"
+        "def weigh(): signal.raise_signal(signal.SIGALRM)\n"
+        "def grind(is_early): signal.raise_signal(signal.SIGALRM) if is_early else weigh()\n"
+        "async def sift(is_waiting):\n"
+        "    is_waiting or weigh()\n"
+        "    signal.setitimer(signal.ITIMER_REAL, 0.3)\n"
+        "    await asyncio.sleep(1000)\n"
+        "async def pack(): await sift(True)\n"
+    )
+    code = """
+        import fakeredis, rq
+        queue = rq.Queue(connection=fakeredis.FakeStrictRedis())
+        for each in (True, False):
+            queue.enqueue("mill.grind", each)
+            queue.enqueue("mill.sift", each)
+        queue.enqueue("mill.pack")
+        rq.Worker([queue], connection=queue.connection).work(burst=True)
+    """
+    counts = Counter()
+    for record in report(tmp_path, code):
+        signed = sign_fields(**record)
+        counts[signed.name, re.search(r"mill\.\w+", signed.title)[0]] += record["count"]
+    assert sorted((job, count) for (_, job), count in counts.items()) == [
+        ("mill.grind", 2),
+        ("mill.pack", 1),
+        ("mill.sift", 2),
+    ]

@@ -34,7 +34,7 @@ _CONSTANT = re.compile(r"\A(?:\w{1,40}+\.)?[A-Z][A-Z_\d]++\Z|__(?:qual)?name__|\
 _SETTING = re.compile(r"(?i)\benv|variable|setting")
 _QUOTES = "'\"`"
 # This matches `", ".join(sorted(columns))`, whose separator is no part of the format.
-_JOIN = re.compile(r"""(['"])[^'"]{0,8}+\1\.(join\((?:[^()]|\((?:[^()]|\([^()]*+\))*+\))*+\))""")
+_JOIN = re.compile(r"""(['"])[^'"]{0,8}+\1\.(join\((?>(?:[^()]|\((?>(?:[^()]|\([^()]*+\))*)\))*)\))""")
 _ITEM_END = re.compile(r"[,;] ?")
 _PLACEHOLDER = re.compile(r"<[a-z]{1,5}>")
 _LETTER = re.compile(r"[^\W\d_]")

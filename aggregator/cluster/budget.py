@@ -117,6 +117,7 @@ class Budget:
             kinds.MERGE.name,
             kinds.CONTINUES.name,
             kinds.UPGRADED.name,
+            kinds.RETITLED.name,
             kinds.CALLER.name,
             kinds.SUPPRESS.name,
         ):

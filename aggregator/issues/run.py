@@ -19,6 +19,7 @@ from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
 from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds.choice import kind_of
+from aggregator.issues.life.closed_callers import separate_closed_callers
 from aggregator.issues.life.closings import is_duplicate
 from aggregator.issues.life.duplicates import renew_marks
 from aggregator.issues.life.filed import Filed
@@ -68,6 +69,7 @@ def run(
         outdated = yield from renew_marks(filed, ours, settings)
         ours = {each: filed.interpret(each, issue) for each, issue in ours.items()}
         outdated |= yield from release_declined(filed, ours, settings)
+        outdated |= yield from separate_closed_callers(filed, ours)
         ours |= yield from reopen_oldest(filed, ours, settings)
         here = {
             each.number: each for each in (*issues, *ours.values()) if each.repository == job.repository

@@ -46,6 +46,7 @@ from aggregator.state.patterns import Pattern
 from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.returns import ReleaseReturn
+from aggregator.state.rules import Retitling
 from aggregator.state.runs import ServiceRuns
 from aggregator.state.standing import Standing
 from aggregator.state.triage import Assigned, Deed, IssueLog, Labelled, Resolution
@@ -139,6 +140,8 @@ MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 CONTINUES = Declared("continues", OF_TWO_NAMES, Beginning)
 # new name, old name: the version of this program that gave the new name (see `links`)
 UPGRADED = Declared("upgraded", OF_TWO_NAMES, str, has_type(Version))
+# newer name, older name: the titles of a linked error, if a rule needs them
+RETITLED = Declared("retitled", OF_TWO_NAMES, Retitling)
 CALLER = Declared("caller", OF_GROUP, Caller)  # its calls, and the error that it has joined
 PATTERN = Declared("pattern", OF_NAME, Pattern)  # the messages that are counted under that name
 RULE = Declared("rule", OF_NAME, Rule)  # who hears of which errors

@@ -16,19 +16,19 @@ _MASKS = {
 
 def rule_matches(rule: Rule, facet: Facet) -> bool:
     return (
-        _fits(rule.service, facet.service)
-        and (_fits(rule.environment, facet.environment) if facet.environment else not rule.environment)
-        and _fits(rule.severity, limits.SEVERITIES[facet.severity])
-        and (_fits(rule.title, facet.title) or _fits_masked(rule.title, facet))
+        fits(rule.service, facet.service)
+        and (fits(rule.environment, facet.environment) if facet.environment else not rule.environment)
+        and fits(rule.severity, limits.SEVERITIES[facet.severity])
+        and (fits(rule.title, facet.title) or _fits_masked(rule.title, facet))
     )
 
 
 def tells_apart(rule: Rule, service: str, title: str, other: str) -> bool:
     """Whether the rule may match an error of this service under its `title`, but not under the `other` one."""
-    return _fits(rule.service, service) and _fits(rule.title, title) and not _fits(rule.title, other)
+    return fits(rule.service, service) and fits(rule.title, title) and not fits(rule.title, other)
 
 
-def _fits(condition: str, text: str) -> bool:
+def fits(condition: str, text: str) -> bool:
     """Only `*` is special, because titles are full of `[` and `?`."""
     if not condition:
         return True
@@ -51,7 +51,7 @@ def _fits_masked(condition: str, facet: Facet) -> bool:
     for placeholder, values in _MASKS.items():
         if placeholder in condition:
             condition, title = values.sub(placeholder, condition), values.sub(placeholder, title)
-    return _fits(condition, title)
+    return fits(condition, title)
 
 
 def _fold(text: str) -> str:

@@ -16,18 +16,30 @@ from typing import NamedTuple
 
 import structlog
 import trio
+from msgspec.structs import replace
 
 from aggregator.base.steps import Slowly
 from aggregator.counts.release_names import counted_release
+from aggregator.grouping.patterns.statement import hash_frames
 from aggregator.grouping.renames.call_paths import CallPath, CallPathIndex, read_call_path
 from aggregator.grouping.renames.ending import end_wrong_link
 from aggregator.grouping.renames.error_releases import has_release, mark_releases, name_first_release
 from aggregator.grouping.renames.matching import link_errors
+from aggregator.grouping.renames.moved_patterns import link_copy
+from aggregator.grouping.renames.titles import record_titles
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import VERSION, Description
 from aggregator.state import Decision, kinds
-from aggregator.state.lookups import list_upgraded_names
+from aggregator.state.lookups import (
+    find_link,
+    links_of,
+    list_upgraded_names,
+    patterns_of,
+    rules_of,
+    upgrades_of,
+)
+from aggregator.state.patterns import is_pattern
 from node.clock import Clock, run_in_slices, wait_beat
 from node.grouping.callers import OVERDUE, PATIENCE, CallerJoiner
 from node.grouping.patterns.service import PatternService
@@ -65,6 +77,7 @@ class RenameService:
         self._known, self._state, self._clock = known, state, clock
         self._patterns, self._fleet = patterns, fleet
         self._index = CallPathIndex()
+        self._scopes = CallPathIndex()  # It has the same paths by the `frames` that patterns name.
         # Only a service with two releases can have links, so this keeps at most two for each service.
         self._releases: dict[str, set[str]] = {}
         self._uncompared: dict[tuple[str, str], CallPath] = {}  # by signature and service
@@ -76,6 +89,7 @@ class RenameService:
         # These errors have occurred since their links were last checked.
         self._unchecked = {name for name in self._linked if name in known.ledger}
         self._marks: dict[str, int] = {}  # `mark_releases` at the last check, by signature
+        self._retitled = set(self._list_newer_names())  # A rule may need the former titles of these.
         self._has_read = False
         self._starting_until: float | None = (
             inf  # It is None after the start, and infinite before the first sync.
@@ -116,7 +130,7 @@ class RenameService:
         has_failed = False
         while True:
             is_starting = self._starting_until is not None
-            has_work = self._upgrades.has_work or self._callers.has_work
+            has_work = self._upgrades.has_work or self._callers.has_work or self._retitled
             if not (
                 has_failed
                 or is_starting
@@ -163,6 +177,7 @@ class RenameService:
             await self._end_wrong_links()
             await self._link_new_errors()
             await self._end_wrong_links()
+            await self._record_titles()
             for signature, deadline in list(self._deadlines.items()):
                 if now >= deadline or not self._has_other_release(signature):
                     self._finish(signature)
@@ -196,12 +211,12 @@ class RenameService:
         keys += self._postponed if may_link else ()
         while found := await run_in_slices(self._find_links(dict.fromkeys(keys))):
             if not may_link:
-                self._postponed |= {
-                    key: {newer for newer, _ in _list_links(some)} for key, some in found.items()
-                }
+                self._postponed |= {key: self._list_waiting(key, some) for key, some in found.items()}
                 break
             keys, decisions = list(found), [each for some in found.values() for each in some]
             await self._state.merge([], decisions)
+            if any(is_pattern(newer) for newer, _ in _list_links(decisions)):
+                await self._patterns.catch_up()  # The errors join the copy of their pattern.
             for newer, older in _list_links(decisions):
                 log.info("an error continues an earlier one", error=newer, continues=older)
         if may_link:
@@ -216,9 +231,46 @@ class RenameService:
         for key in keys:
             yield
             paths = self._index.find(key)
-            if paths[1:] and (decisions := (yield from link_errors(paths, self._known))):
+            decisions = (yield from link_errors(paths, self._known)) if paths[1:] else []
+            if decisions := decisions or (yield from self._link_pattern(paths)):
                 found[key] = decisions
         return found
+
+    def _link_pattern(self, paths: Sequence[CallPath]) -> Slowly[list[Decision]]:
+        """The decisions that continue a learned pattern in one of these errors, which have one key."""
+        book = self._patterns.book
+        if not paths or not book.learned[service := paths[0].service]:
+            return []
+        known = (self._scopes.get(frames, service) for frames in book.list_frames(service))
+        scopes = [each for each in known if each and each.code == paths[0].code]
+        for path in paths if scopes else ():
+            yield
+            statement = self._patterns.find_statement(path.signature, service)
+            if statement and (decisions := link_copy(statement, path, scopes, book, self._known)):
+                return decisions
+        return []
+
+    def _list_waiting(self, key: int, decisions: Iterable[Decision]) -> set[str]:
+        """The errors that these decisions would link. The errors of a copied pattern still have their own names."""
+        names = {newer for newer, _ in _list_links(decisions)}
+        if any(map(is_pattern, names)):
+            names.update(each.signature for each in self._index.find(key))
+        return names
+
+    async def _record_titles(self) -> None:
+        """In a chain of links, one decision may require another one."""
+        names, self._retitled = self._retitled, set[str]()
+        while names and (decisions := await run_in_slices(record_titles(names, self._known))):
+            await self._state.merge([], decisions)
+
+    def _list_newer_names(self) -> list[str]:
+        return [*links_of(self._known.shared), *upgrades_of(self._known.shared).by_newer]
+
+    def _check_titles(self, names: Iterable[str]) -> None:
+        if rules_of(self._known.shared).titles:
+            self._retitled.update(each for each in names if find_link(self._known.shared, each))
+        if self._retitled:
+            self._wake.set()
 
     async def _end_wrong_links(self) -> None:
         while self._unchecked and (decisions := await run_in_slices(self._find_wrong_links())):
@@ -276,28 +328,36 @@ class RenameService:
         if not record.release and not has_release(self._known.ledger.summaries.get(sample.signature)):
             return
         path = described and read_call_path(record, described, sample.signature, sample.service)
-        if path is None:
+        if path is None or described is None:
             self._finish(sample.signature)
             return
         if len(releases := self._releases.setdefault(sample.service, set())) < 2:
             releases.add(counted_release(record.release))
+        self._scopes.add(replace(path, signature=hash_frames(described)), record.seconds(0.0))
         if self._index.add(path, record.seconds(0.0)):
             self._uncompared[sample.signature, sample.service] = path
             self._wake.set()
 
     def _on_counted(self, signature: str) -> None:
+        self._check_titles([signature])
         if signature in self._linked:
             self._unchecked.add(signature)
             self._wake.set()
             return
         if signature in self._compared or signature in self._deadlines:
             return
-        if signature.startswith(VERSION) and has_release(self._known.ledger.summaries.get(signature)):
+        pattern = patterns_of(self._known.shared).get(signature)
+        may_be_linked = signature.startswith(VERSION) or (pattern and pattern.is_learned)
+        if may_be_linked and has_release(self._known.ledger.summaries.get(signature)):
             self._deadlines[signature] = self._clock.elapsed() + PATIENCE
             self._wake.set()
 
     def _on_commit(self, _facts: Facts, decisions: Sequence[Decision]) -> None:
         for decision in decisions:
+            if decision.kind == kinds.RULE.name:
+                self._check_titles(self._list_newer_names())
+            elif decision.kind in (kinds.MERGE.name, kinds.CONTINUES.name, kinds.UPGRADED.name):
+                self._check_titles(decision.names)
             if decision.kind == kinds.CONTINUES.name:
                 self._watch(decision.names)
             elif decision.kind in (kinds.MERGE.name, kinds.UPGRADED.name):

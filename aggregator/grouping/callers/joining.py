@@ -3,11 +3,13 @@
 Errors with the same key are one bug if they also have the same direct caller. Two direct callers stay apart, because
 each may pass a wrong value to a sound function. Three rarely do, so from then on all errors of the key are one bug.
 
-Only an error without an issue or a person's decision joins another one. So a join closes no issue and ends no mute.
+An error with a person's decision never joins another one, so a join ends no mute. An error with an issue joins only
+if both issues are open and have no pull request. The filer then closes the newer issue, as it does after a merge.
 """
 
 from collections.abc import Iterable, Mapping
 from enum import IntEnum
+from itertools import product
 from math import inf
 
 from msgspec.structs import replace
@@ -15,7 +17,7 @@ from msgspec.structs import replace
 from aggregator.base.steps import Slowly
 from aggregator.grouping.callers.correcting import write_caller
 from aggregator.grouping.renames.linking import list_repositories
-from aggregator.knowledge.totals import Knowledge
+from aggregator.knowledge.totals import Knowledge, filed_number
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import Caller, is_by_person
 from aggregator.state.lookups import (
@@ -33,14 +35,15 @@ MEMBERS = 1_000  # A bug has at most this many names. Further callers stay error
 
 
 class _Rank(IntEnum):
-    """A caller joins the error with the lowest rank. Only errors of the last two ranks join another one."""
+    """A caller joins the error with the lowest rank. Only errors of the first rank and the last two ranks join."""
 
-    OPEN_ISSUE = 0
-    FIXED = 1
-    MUTED_OR_DECLINED = 2
-    MERGED_OR_SPLIT = 3
-    COVERED = 4  # An outage covers it.
-    UNTOUCHED = 5
+    ONLY_FILED = 0  # All its issues are open, and it has neither a pull request nor a person's decision.
+    OPEN_ISSUE = 1
+    FIXED = 2
+    MUTED_OR_DECLINED = 3
+    MERGED_OR_SPLIT = 4
+    COVERED = 5  # An outage covers it.
+    UNTOUCHED = 6
 
 
 def join_callers(errors: Mapping[str, Caller], known: Knowledge) -> Slowly[list[Decision]]:
@@ -98,17 +101,25 @@ def _join(names: list[str], errors: Mapping[str, Caller], known: Knowledge) -> S
         yield
         ranks[root] = _rank(shared, canonical(shared, root))
 
-    def order(root: str) -> tuple[_Rank, bool, float, str]:
-        """An error that already has callers stays their head, even if the counts of an older error arrive later."""
-        summary = known.ledger.summaries.get(root)
-        return ranks[root], not has_callers(shared, root), summary.first if summary else inf, root
+    def order(root: str) -> tuple[_Rank, int, bool, float, str]:
+        """Of two issues that join, the head has the one that stays open.
+
+        Otherwise an error that already has callers stays their head, even if the counts of an older error arrive later.
+        """
+        summary, number = known.ledger.summaries.get(root), 0
+        if ranks[root] is _Rank.ONLY_FILED:
+            repositories = list_repositories(shared, joined(shared, root))
+            number = min(filed_number(root, each, shared) for each in repositories)
+        first = summary.first if summary else inf
+        return ranks[root], number, not has_callers(shared, root), first, root
 
     head, *others = sorted(roots, key=order)
     room, decisions = MEMBERS - len(joined(shared, head)), list[Decision]()
     for root in others:
         yield
         size = len(joined(shared, root))
-        if ranks[root] >= _Rank.COVERED and size <= room:
+        may_join = ranks[root] is _Rank.ONLY_FILED or ranks[root] >= _Rank.COVERED
+        if may_join and size <= room:
             room -= size
             caller = errors.get(root, errors[roots[root]])
             decisions += write_caller(shared, root, replace(caller, head=head))
@@ -124,10 +135,20 @@ def _rank(shared: SharedState, group: str) -> _Rank:
     is_declined = any(shared.read(kinds.SUPPRESS, group, each) for each in repositories)
     if is_declined or shared.read(kinds.MUTE, group):
         return _Rank.MUTED_OR_DECLINED
-    if any(not shared.read(kinds.CLOSING, group, each) for each in repositories):
-        return _Rank.OPEN_ISSUE
-    if repositories or shared.read(kinds.RESOLVE, group) or shared.read(kinds.FORGET, group):
+    has_order = shared.read(kinds.RESOLVE, group) or shared.read(kinds.FORGET, group)
+    is_regrouped = any(is_by_person(merge) for name in names for merge in list_merges(shared, name))
+    open_in = {each for each in repositories if not shared.read(kinds.CLOSING, group, each)}
+    if open_in:
+        is_touched = has_order or is_regrouped or _has_pull(shared, names, repositories)
+        return _Rank.OPEN_ISSUE if is_touched or open_in != repositories else _Rank.ONLY_FILED
+    if repositories or has_order:
         return _Rank.FIXED
-    if any(is_by_person(merge) for name in names for merge in list_merges(shared, name)):
+    if is_regrouped:
         return _Rank.MERGED_OR_SPLIT
     return _Rank.COVERED if outage_of(shared, group) else _Rank.UNTOUCHED
+
+
+def _has_pull(shared: SharedState, names: Iterable[str], repositories: Iterable[str]) -> bool:
+    """It also counts a pull request that Copilot is about to open."""
+    pulls = (shared.read(kinds.PULL, *each) for each in product(names, repositories))
+    return any(each and (each.number or each.state == "assigned") for each in pulls)

@@ -70,6 +70,10 @@ class PatternBook:
             return None
         return pattern
 
+    def list_frames(self, service: str) -> list[str]:
+        """The hashes of the stack traces for which this service has learned patterns."""
+        return [frames for each, frames in self._by_scope if each == service]
+
     def keeps_name(self, statement: Statement) -> bool:
         """Whether a pattern matches an error, but a rule needs the error's own title.
 

@@ -76,10 +76,16 @@ def _cut_to_shown(line: str, shown: Container[str]) -> str | None:
 
 def make_open_title(titles: Sequence[str]) -> str:
     """The beginning and the place that most titles share, so the result publishes nothing that they do not."""
-    places = [found[0] if (found := _PLACE.search(each)) else "" for each in titles]
+    places = [split_place(each)[1] for each in titles]
     place = next((each for each in places if places.count(each) >= _count_sharing(titles)), "")
     start = _shorten_to_shared([each.removesuffix(place) for each in titles], " …")
     return clip(start + place, TITLE_BYTES)
+
+
+def split_place(title: str) -> tuple[str, str]:
+    """The title without its place, and that place, such as ` in money.total`."""
+    found = _PLACE.search(title)
+    return (title[: found.start()], found[0]) if found else (title, "")
 
 
 def make_open(pattern: Pattern) -> Pattern:

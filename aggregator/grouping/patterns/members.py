@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.book import PatternBook, rank
-from aggregator.grouping.patterns.splitting import choose_merges
+from aggregator.grouping.patterns.splitting import choose_merges, is_link
 from aggregator.grouping.patterns.statement import Statement
 from aggregator.schedules.entries import read_job
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person
 from aggregator.state.declaration import Change
-from aggregator.state.lookups import joined_patterns, list_merges, patterns_of, rules_of
+from aggregator.state.lookups import joined_patterns, list_copies, list_merges, patterns_of, rules_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
 
 MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves
@@ -43,7 +43,10 @@ def find_apart(shared: SharedState) -> set[str]:
 
 def is_member(shared: SharedState, group: str) -> bool:
     """A pattern is a member only of a pattern with a smaller name. Patterns with larger names have joined it."""
-    return any(name < group or not is_pattern(group) for name in joined_patterns(shared, group))
+    names = joined_patterns(shared, group)
+    if not is_pattern(group):
+        return bool(names)
+    return names[0] < group and names[0] not in list_copies(shared, group)
 
 
 def is_free(shared: SharedState, book: PatternBook, apart: Container[str], statement: Statement) -> bool:
@@ -116,7 +119,7 @@ def find_corrections(shared: SharedState) -> Iterator[Correction]:
     patterns, merges = patterns_of(shared), dict[str, list[tuple[Pattern, Decision]]]()
     for merge in shared.decisions(kinds.MERGE.name):
         name, member = merge.names
-        if merge.value and name in patterns:
+        if merge.value and name in patterns and not is_link(shared, merge):
             merges.setdefault(member, []).append((patterns[name], merge))
     declined = _find_declined(shared)
     for member, found in merges.items():
@@ -142,12 +145,15 @@ def _find_declined(shared: SharedState) -> set[str]:
 
 def split_groups(shared: SharedState, group: str, other: str = "") -> list[Change]:
     """Withdraw the merge of two groups, or separate one group from the others. That ends it, if it is a pattern."""
-    if other or is_pattern(group):
-        merges = [each for each in list_merges(shared, group) if not other or other in each.names]
+    ending = list_copies(shared, group) if is_pattern(group) and not other else []
+    if other:
+        merges = [each for each in list_merges(shared, group) if other in each.names]
+    elif ending:
+        merges = [each for name in ending for each in list_merges(shared, name)]
     else:
         merges = choose_merges(shared, group)
-    changes: list[Change] = sorted((each.kind, each.subject, None) for each in merges if each.value)
-    pattern = patterns_of(shared).get(group) if is_pattern(group) and not other else None
-    if pattern and not pattern.split:
-        changes.append(kinds.PATTERN.change(group, value=replace(pattern, split=True)))
+    changes: list[Change] = sorted({(each.kind, each.subject, None) for each in merges if each.value})
+    for name in ending:
+        if (pattern := patterns_of(shared).get(name)) and not pattern.split:
+            changes.append(kinds.PATTERN.change(name, value=replace(pattern, split=True)))
     return changes

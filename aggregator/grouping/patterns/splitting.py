@@ -18,7 +18,7 @@ def choose_merges(shared: SharedState, group: str) -> list[Decision]:
     original = list_names(shared, group)[-1]
     names = [each for each in joined(shared, group) if _belongs_to(shared, each, original)]
     merges = {each.subject: each for name in names for each in list_merges(shared, name) if each.value}
-    ordinary = [each for each in merges.values() if not is_join(each) and not _is_link(shared, each)]
+    ordinary = [each for each in merges.values() if not is_join(each) and not is_link(shared, each)]
     if ordinary:
         return ordinary
     if find_head(shared, original) or group == original:
@@ -34,6 +34,6 @@ def _belongs_to(shared: SharedState, name: str, error: str) -> bool:
     return error in (original, find_head(shared, original))
 
 
-def _is_link(shared: SharedState, merge: Decision) -> bool:
+def is_link(shared: SharedState, merge: Decision) -> bool:
     links = filter(None, (find_link(shared, each) for each in merge.names))
     return any(link.older in merge.names for link in links)

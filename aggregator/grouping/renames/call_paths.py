@@ -38,6 +38,7 @@ class CallPath(msgspec.Struct, frozen=True, gc=False):
     # A sample from another release changes the path, so that an ambiguous match is compared again.
     release: int
     key: int  # Only paths with one key are compared. It covers everything that must be equal.
+    code: int  # This is the key without the messages, which differ between the errors of a pattern.
     functions: tuple[int, ...]
     sources: tuple[int, ...]  # A call without its source line has 0, which is the hash of an empty text.
 
@@ -57,12 +58,15 @@ def read_call_path(
     sources = tuple([hash(each.source.strip()) for each in _select_frames(record, frames, places)])
     if is_logged:
         template, _place, *status = record.fingerprint
-        failure = (template, *status)
+        failure, messages = (template, *status), ()
     else:
         failure = (sources[-1], *_list_lines(described))
-    key = hash((service, *_name_entry(record, frames), *failure))
+        messages = tuple([text for label, text in described.lines if label == "message"])
+    code = hash((service, *_name_entry(record, frames), *failure))
     functions = tuple([hash(each.function) for each in places])
-    return CallPath(signature, service, hash(record.release), key, functions, sources)
+    return CallPath(
+        signature, service, hash(record.release), hash((code, messages)), code, functions, sources
+    )
 
 
 def _is_log_line(record: ErrorRecord, frames: Sequence[Frame]) -> bool:
@@ -73,9 +77,9 @@ def _is_log_line(record: ErrorRecord, frames: Sequence[Frame]) -> bool:
 
 
 def _list_lines(described: Description) -> list[tuple[str, str]]:
-    """The lines of the signature that a refactoring leaves as they are."""
+    """The lines of the signature that a refactoring leaves as they are, without the texts of the messages."""
     return [
-        (label, bare_name(text) if label in _TYPES else text)
+        (label, "" if label == "message" else bare_name(text) if label in _TYPES else text)
         for label, text in described.lines
         if label not in _PLACES
     ]
@@ -143,6 +147,9 @@ class CallPathIndex:
         self._paths[name] = path, at
         self._by_key.setdefault(path.key, []).append(path)
         return True
+
+    def get(self, signature: str, service: str) -> CallPath | None:
+        return self._paths.get((signature, service), (None,))[0]
 
     def find(self, key: int) -> list[CallPath]:
         return list(self._by_key.get(key, ()))

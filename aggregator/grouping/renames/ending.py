@@ -11,7 +11,7 @@ from itertools import product
 from msgspec.structs import replace
 
 from aggregator.base.steps import Slowly
-from aggregator.grouping.renames.error_releases import ReleaseKey, find_releases
+from aggregator.grouping.renames.error_releases import ReleaseKey, find_releases_of_code
 from aggregator.grouping.renames.linking import list_repositories
 from aggregator.knowledge.totals import Knowledge
 from aggregator.state import Decision, SharedState, joined, kinds
@@ -23,7 +23,6 @@ from aggregator.state.lookups import (
     links_of,
     list_links,
     list_names,
-    list_upgraded_names,
 )
 from aggregator.state.patterns import CORRECTED, is_automatic
 
@@ -43,19 +42,12 @@ def end_wrong_link(group: str, known: Knowledge) -> Slowly[list[Decision]]:
                 return [_withdraw_merge(other)]
         original = list_names(shared, link.older)[-1]
         if original not in releases:
-            releases[original] = _find_releases_of_code(original, known)
-        own = _find_releases_of_code(link.newer, known)
+            releases[original] = find_releases_of_code(original, known)
+        own = find_releases_of_code(link.newer, known)
         if not own.isdisjoint(releases[original]):
             return end_link(shared, link)
         releases[original] |= own
     return []
-
-
-def _find_releases_of_code(name: str, known: Knowledge) -> set[ReleaseKey]:
-    """The releases of an error under this name, and under the names that upgrades have given it."""
-    return {
-        key for each in list_upgraded_names(known.shared, name) for key in find_releases(each, known)
-    }
 
 
 def end_link(shared: SharedState, link: Link) -> list[Decision]:

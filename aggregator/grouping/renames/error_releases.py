@@ -5,6 +5,7 @@ from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import parts_of
 from aggregator.knowledge.totals import Knowledge
+from aggregator.state.lookups import list_members, list_upgraded_names
 
 ReleaseKey = tuple[str, str]  # the service, and the key of the release's name
 
@@ -32,6 +33,13 @@ def find_releases(signature: str, known: Knowledge) -> frozenset[ReleaseKey]:
     return frozenset(
         (service, read_release(name).key) for service, name in found if name not in _NO_NAMES
     )
+
+
+def find_releases_of_code(name: str, known: Knowledge) -> set[ReleaseKey]:
+    """The releases of an error under this name and the names that upgrades have given it. Members count, too."""
+    names = list_upgraded_names(known.shared, name)
+    members = [member for each in names for member in list_members(known.shared, each)]
+    return {key for each in (*names, *members) for key in find_releases(each, known)}
 
 
 def mark_releases(signature: str, known: Knowledge) -> int:

@@ -220,7 +220,9 @@ class Schedule:
     def _rules(self, tick: Tick) -> object:
         """Everything besides counts that makes errors due."""
         shared = self._known.shared
-        decisions = [list(shared.decisions(kind)) for kind in (*DECIDING, kinds.RULE.name)]
+        decisions = [
+            list(shared.decisions(kind)) for kind in (*DECIDING, kinds.RULE.name, kinds.RETITLED.name)
+        ]
         return tick.policy, decisions
 
 

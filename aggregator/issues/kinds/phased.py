@@ -51,7 +51,9 @@ class PhasedIssue(ErrorIssue):
         return Progress("resolved", self.closed_reason, ending.at)
 
     def plan_from_list(self, work: WorkView, listed: Issue, closing: Closing | None) -> IssuePlan | None:
-        del work, closing
+        del closing
+        if listed.open and not work.owns(listed):
+            return None  # `plan` tells whether another key has signed it, which `refile` must know.
         return self.leave(listed) if self.is_current(listed) else None
 
     def plan(self, work: WorkView, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:

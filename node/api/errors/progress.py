@@ -28,6 +28,7 @@ ABOUT_MANY = (
     kinds.UPGRADED.name,
     kinds.OUTAGE.name,
     kinds.RULE.name,
+    kinds.RETITLED.name,
     kinds.RENAMED.name,
 )
 

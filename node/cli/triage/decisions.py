@@ -62,4 +62,7 @@ def decide(
     decided = cli.node.decide(request)
     count, until = len(decided.decisions), f" {mute_text(decided.value)}" if seconds or given else ""
     effects = EFFECTS_ON_MANY if further and count > 1 else EFFECTS
-    return Answer(decided, effects[action].format(decided.subject[:NAME], count=count, until=until))
+    effect = effects[action].format(decided.subject[:NAME], count=count, until=until)
+    if action == "refile" and decided.notes:
+        effect = "\n".join([effect, *decided.notes] if count else decided.notes)
+    return Answer(decided, effect)

@@ -15,12 +15,14 @@ from aggregator.base.steps import Slowly
 from aggregator.counts.tally import counted_name
 from aggregator.grouping.callers.mistakes import may_be_mistake
 from aggregator.grouping.patterns import members
-from aggregator.grouping.patterns.book import PatternBook
+from aggregator.grouping.patterns.book import PatternBook, find_value
 from aggregator.grouping.patterns.index import STATEMENTS, StatementIndex
 from aggregator.grouping.patterns.learning import has_room, learn
 from aggregator.grouping.patterns.statement import Statement, make_statement
 from aggregator.grouping.patterns.words import read_text
 from aggregator.grouping.renames.error_releases import has_release
+from aggregator.grouping.renames.moved_patterns import copy_pattern, find_former_pattern
+from aggregator.grouping.renames.upgrades import shows_upgrade
 from aggregator.issues.patterns.pattern_plan import Plan, plan_pattern
 from aggregator.knowledge.totals import Knowledge
 from aggregator.records.record import ErrorRecord, decode
@@ -77,7 +79,7 @@ class PatternService(Naming):
         """Call `listener` with the newest sample of each error at the start.
 
         Afterwards it gets the first sample of each error that another machine has counted, and all samples of the
-        errors that have a release or may be mistakes.
+        learned patterns and of the errors that have a release or may be mistakes.
         """
         self._listeners.append(listener)
 
@@ -141,6 +143,9 @@ class PatternService(Naming):
         """It is true for every error of which this node has seen no record yet."""
         statement = self._index.get(signature, service)
         return statement is None or may_be_mistake(statement)
+
+    def find_statement(self, signature: str, service: str) -> Statement | None:
+        return self._index.get(signature, service)
 
     def find_ruled(self) -> frozenset[str] | None:
         """The groups that keep their names for a rule; the same object until they change. None: not known yet."""
@@ -236,6 +241,8 @@ class PatternService(Naming):
             self._row, self._last_id = (listed[-1].row, listed[-1].id) if listed else (last, None)
 
     def _is_worth_reading(self, sample: Listed) -> bool:
+        if pattern := patterns_of(self._known.shared).get(sample.signature):
+            return pattern.is_learned
         if is_pattern(sample.signature):
             return False
         summary = self._known.ledger.summaries.get(sample.signature)
@@ -251,11 +258,14 @@ class PatternService(Naming):
                 record = decode(data or b"")
                 signed, described = yield from sign_and_describe(record)
                 statement = make_statement(record, sample.service, signed, described)
+                name, group = signed.name, signed.group
+                if is_pattern(sample.signature):
+                    name = group = self._name_again(sample.signature, statement, data or b"", record)
                 for listener in self._listeners:
-                    listener(sample, record, described if signed.name == sample.signature else None)
-                if signed.name != sample.signature:
+                    listener(sample, record, described if name == sample.signature else None)
+                if name != sample.signature:
                     for listener in self._other_name_listeners:
-                        listener(sample, data or b"", record, signed.group)
+                        listener(sample, data or b"", record, group)
             except Exception as error:  # one sample must not end the node
                 log.debug(
                     "could not read an occurrence",
@@ -263,12 +273,29 @@ class PatternService(Naming):
                     reason=type(error).__name__,
                 )
                 continue
-            if self._index.get(sample.signature, sample.service):
+            if is_pattern(sample.signature) or self._index.get(sample.signature, sample.service):
                 continue
             if statement.signature != sample.signature:  # as on a machine that keeps no stack traces
                 group = sample.signature if statement.group == statement.signature else statement.group
                 statement = replace(statement, signature=sample.signature, group=group, frames="")
             self._add(statement)
+
+    def _name_again(self, name: str, statement: Statement, data: bytes, record: ErrorRecord) -> str:
+        """The name of a learned pattern's sample. If an upgrade has changed its frames, the pattern gets a copy."""
+        pattern = patterns_of(self._known.shared)[name]
+        if find_value(pattern, statement) is not None:
+            return name
+        if pattern.split or not shows_upgrade(data, record):
+            return statement.group
+        if (widest := find_former_pattern(self.book, statement, pattern.scope[1])) is None:
+            return statement.group
+        if widest != pattern:
+            return name  # The copy of the wider pattern covers it.
+        copy = copy_pattern(pattern, statement, self._clock.now())
+        if copy.name not in patterns_of(self._known.shared):
+            self._unsaved[copy.name] = copy
+            self._renew_book()
+        return copy.name
 
     def _learn_from(self, samples: Sequence[Listed]) -> Slowly[None]:
         """Own samples count too: their records may have arrived before the earlier samples were read."""

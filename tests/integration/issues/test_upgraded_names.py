@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.base.rule import Rule
 from aggregator.base.steps import finish
 from aggregator.grouping.patterns.statement import read_statement
 from aggregator.notify.new_errors import NewErrors
@@ -294,5 +295,17 @@ async def test_wait_for_samples_ends_after_a_minute(node):
     node.is_fetching = True
     await node.upgrade()
     await node.deploy("1.0")
+    await node.file()
+    assert node.open() == [1]
+
+
+async def test_title_rule_follows_an_error_whose_title_the_upgrade_has_changed(node):
+    await node.send_as(MIDDLE)
+    await node.add_rule(Rule(title="an earlier title", no_issue=True))
+    await node.upgrade()
+    await node.deploy("1.1")
+    await node.file()
+    assert (node.open(), (await node.check("1.1")).passed) == ([], True)
+    await node.order("split", NEW, MIDDLE)
     await node.file()
     assert node.open() == [1]

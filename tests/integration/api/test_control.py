@@ -21,7 +21,7 @@ from aggregator.issues.due import schedule
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.task import Outcome
 from aggregator.knowledge.totals import Knowledge, Policy
-from aggregator.state import Fact, FactKey, IssueState, issue_subject
+from aggregator.state import Fact, FactKey, IssueState, issue_subject, kinds
 from node.api.client import Client, Refused, Unreachable
 from node.api.commands import Commands
 from node.api.errors import index as error_index
@@ -43,6 +43,11 @@ async def serving(view: FakeView, path: Path) -> AsyncGenerator[Client]:
             await nursery.start(serve, bound.socket, view.application)
             yield Client(path)
             nursery.cancel_scope.cancel()
+
+
+def decline(view, number):
+    change = kinds.SUPPRESS.change(name(number), REPOSITORY, value=Reason.NOT_PLANNED.name)
+    view.known.shared.put_decision(view.known.shared.decide(*change, "filer"))
 
 
 async def ask[T](question: Callable[..., T], *arguments: Any) -> T:
@@ -394,6 +399,7 @@ async def test_a_decision_takes_effect_and_is_recorded(tmp_path: Path):
         (DecisionRequest(action="refile", subject=name(3)), "due"),
     ):
         view = some_view(tmp_path)
+        decline(view, 3)
         async with serving(view, tmp_path / "c.sock") as client:
             ruled = await ask(client.decide, decision)
             assert (await by_signature(client))[decision.subject].state == state
@@ -404,14 +410,18 @@ async def test_a_decision_takes_effect_and_is_recorded(tmp_path: Path):
 
 @pytest.mark.long
 async def test_merged_errors_share_one_issue_until_split(tmp_path: Path):
-    async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
+    view = some_view(tmp_path)
+    async with serving(view, tmp_path / "c.sock") as client:
         await ask(client.decide, DecisionRequest(action="merge", subject=name(2), other=name(3)))
         merged = await ask(client.show, name(3))
         assert (merged.group, merged.joined) == (name(2), [name(3)])
         assert {row.issue.number for row in merged.errors if row.issue} == {12}
         with pytest.raises(Refused, match="already merged"):
             await ask(client.decide, DecisionRequest(action="merge", subject=name(3), other=name(2)))
-        await ask(client.decide, DecisionRequest(action="refile", subject=name(2)))
+        refile = DecisionRequest(action="refile", subject=name(2))
+        assert (await ask(client.decide, refile)).decisions == []
+        decline(view, 2)
+        await ask(client.decide, refile)
         # though the issue belonged to the other one
         assert (await ask(client.show, name(2))).errors[0].state == "due"
         await ask(client.decide, DecisionRequest(action="split", subject=name(3)))

@@ -70,7 +70,8 @@ def install(
     ignore             exception classes or their names, such as [TimeoutError, "shop.OutOfStock"], that are never
                        reported; this includes their subclasses
     own_code           installed packages or distributions that are your own code, such as ["shop"]; you need not
-                       name packages that pip, uv or Poetry has installed from a directory
+                       name the package that makes this call, or those that pip, uv or Poetry has installed from
+                       a directory
     socket, spool      the node's socket; the directory that stores errors while no node runs
     on_absent          what to do while no node runs: "spool" (default), or "drop", which keeps 1 MiB in memory and
                        nothing on disk

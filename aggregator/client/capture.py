@@ -13,7 +13,7 @@ from types import FunctionType, ModuleType
 
 from aggregator.base import limits
 from aggregator.client.hosts.extensions import find_extension
-from aggregator.client.own_code import FOLDERS, is_installed_own
+from aggregator.client.own_code import FOLDERS, is_installed_own, targets
 from aggregator.client.short_repr import ShortRepr
 from aggregator.output.ray import shorten_message
 
@@ -47,7 +47,7 @@ LOGGERS = ("aggregator", "contextlib", "logging", "loguru", "structlog", "traceb
 
 def is_library(file: str) -> bool:
     """Whether a source file belongs to Python or to a dependency, and not to the program."""
-    if any(folder in file for folder in PACKAGES):
+    if file in targets or any(folder in file for folder in PACKAGES):
         return not is_installed_own(file)
     return file.startswith(STANDARD_LIBRARY)
 

@@ -11,7 +11,7 @@ import functools
 import sys
 import traceback
 
-from aggregator.client.authors.formats import installers
+from aggregator.client.own_code import calling_files
 from aggregator.client.handover import is_daemon_process
 from aggregator.client.logs import (
     hide_own_frame,
@@ -288,7 +288,7 @@ class Installation:
 
     def __reduce__(self) -> tuple[Callable[[str], None], tuple[str]]:
         call = f"import aggregator; aggregator.install(**{self._arguments!r})"
-        call += f"; aggregator.client.authors.formats.installers.update({sorted(installers)!r})"
+        call += f"; list(map(aggregator.client.own_code.add_calling_file, {sorted(calling_files)!r}))"
         return exec, (f"try: {call}\nexcept Exception: pass",)
 
 

@@ -1,7 +1,8 @@
 """Finds the program's own code among the installed packages.
 
-A package is the program's own if it was installed from a local directory, as by `pip install .`, or if the program
-names it. conda also records a directory for the packages that it has built, so the installer must be a known one.
+A package is the program's own if it calls `install()`, if it was installed from a local directory, as by
+`pip install .`, or if the program names it. conda also records a directory for the packages that it has built, so the
+installer must be a known one.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import functools
 import io
 import os
 import re
+import sys
 
 from aggregator.client.spares import SPARES, lacks_descriptor
 
@@ -23,6 +25,10 @@ INSTALLERS = ("pip", "uv", "poetry")
 LIBRARY = "error_aggregator"  # It is installed from a directory, too.
 
 _named: tuple[str, ...] = ()
+calling_files: set[str] = set()  # These installed files have called `install()` or `watch()`.
+_calling_packages: set[str] = set()
+# If `pip install --target` has installed the program, this has the directory of each file that pip has put there.
+targets: dict[str, str] = {}
 
 
 def name_own_code(names: tuple[str, ...]) -> None:
@@ -32,6 +38,47 @@ def name_own_code(names: tuple[str, ...]) -> None:
         _named = names
         _list_own_files.cache_clear()
         _is_installed_own.cache_clear()
+
+
+def add_calling_file(file: str) -> None:
+    """Count the package and the distribution of this file as the program's own from now on."""
+    if file in calling_files:
+        return
+    if not split_installed(file)[0]:
+        with contextlib.suppress(OSError):
+            _find_target(file)
+    root, path = split_installed(file)
+    if root and not path.startswith("aggregator/"):
+        calling_files.add(file)
+        _calling_packages.add(_find_package(root, path))
+        _list_own_files.cache_clear()
+        _is_installed_own.cache_clear()
+
+
+def _find_package(root: str, path: str) -> str:
+    """Return the outermost regular package, or else the file itself. Dependencies may share a namespace package."""
+    directory = f"{root}/"
+    for name in path.split("/")[:-1]:
+        directory += f"{name}/"
+        if os.path.exists(f"{directory}__init__.py"):
+            return directory
+    return f"{root}/{path}"
+
+
+def _find_target(file: str) -> None:
+    """A directory of any name holds installed packages if a distribution in it lists the file."""
+    for root in {os.path.abspath(each) for each in sys.path if type(each) is str}:
+        if file.startswith(f"{root}/"):
+            files = [each for metadata in _list_metadata(root) for each in _list_files(metadata)]
+            if file.removeprefix(f"{root}/") in files:
+                targets.update((f"{root}/{each}", root) for each in files)
+
+
+def split_installed(file: str) -> tuple[str, str]:
+    """Return the directory of installed packages, which is empty for other files, and the path below it."""
+    ends = [file.rfind(f"{folder}/") + len(folder) for folder in FOLDERS if f"{folder}/" in file]
+    root = file[: max(ends)] if ends else targets.get(file, "")
+    return root, file[len(root) + 1 :] if root else file
 
 
 def is_installed_own(file: str) -> bool:
@@ -45,15 +92,15 @@ def is_installed_own(file: str) -> bool:
 @functools.lru_cache(maxsize=4_096)
 def _is_installed_own(file: str) -> bool:
     """A lack of descriptors is raised, because a cached wrong answer would rename all later errors."""
-    ends = [file.rfind(f"{folder}/") + len(folder) for folder in FOLDERS if f"{folder}/" in file]
-    if not ends:
+    root, path = split_installed(file)
+    if not root:
         return False
-    root, path = file[: max(ends)], file[max(ends) + 1 :]
     # The ending of `depot/scale.cpython-311-x86_64-linux-gnu.so` stays, because only the beginning is compared.
     module = f"{path.removesuffix('.py').replace('/', '.')}."
     if module.startswith("aggregator."):
         return False
-    return any(module.startswith(f"{name}.") for name in _named) or path in _list_own_files(root)
+    is_named = any(module.startswith(f"{name}.") for name in _named)
+    return is_named or file.startswith(tuple(_calling_packages)) or path in _list_own_files(root)
 
 
 @functools.lru_cache(maxsize=16)
@@ -61,17 +108,26 @@ def _list_own_files(root: str) -> frozenset[str]:
     """Files count, and not whole directories, because several distributions may share a namespace package."""
     files: set[str] = set()
     named = set(map(_normalize, _named))
-    with SPARES.lend(), _skip_unreadable():
-        for entry in os.listdir(root):
-            name, metadata = _normalize(entry.partition("-")[0]), os.path.join(root, entry)
-            if (
-                entry.endswith(".dist-info")
-                and name != LIBRARY
-                and (name in named or _is_local(metadata))
-            ):
-                paths = (line.partition(",")[0] for line in _read(metadata, "RECORD").splitlines())
-                files.update(path for path in paths if path.endswith((".py", ".so")))
+    calling = {path for folder, path in map(split_installed, tuple(calling_files)) if folder == root}
+    with SPARES.lend():
+        for metadata in _list_metadata(root):
+            name = _normalize(os.path.basename(metadata).partition("-")[0])
+            is_own = name in named or _is_local(metadata)
+            if name != LIBRARY and (is_own or calling):
+                paths = _list_files(metadata)
+                files.update(paths if is_own or not calling.isdisjoint(paths) else ())
     return frozenset(files)
+
+
+def _list_metadata(root: str) -> list[str]:
+    with _skip_unreadable():
+        return [os.path.join(root, entry) for entry in os.listdir(root) if entry.endswith(".dist-info")]
+    return []
+
+
+def _list_files(metadata: str) -> list[str]:
+    paths = (line.partition(",")[0] for line in _read(metadata, "RECORD").splitlines())
+    return [path for path in paths if path.endswith((".py", ".so"))]
 
 
 def _is_local(metadata: str) -> bool:

@@ -15,6 +15,7 @@ import os
 import sys
 
 from aggregator.client.capture import LOGGERS, STANDARD_LIBRARY, is_library
+from aggregator.client.own_code import add_calling_file, split_installed
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,18 +37,16 @@ _PROGRAM, _DEPENDENCY, _FORWARDER = "program", "dependency", "forwarder"
 
 _authors: dict[str, str] = {}  # by source file
 _literals: dict[int, tuple[set[str], CodeType]] = {}
-# The directories of the installed packages that have called `install()`, or the files of single modules.
-installers: set[str] = set()
 
 
 def note_installer(function: object) -> None:
-    """Count the log lines of the package that calls `function`, which is `install` or `watch`, as the program's own.
+    """Count the package that calls `function`, which is `install` or `watch`, as the program's own.
 
     A dependency may call `install` as a callback, as a pool calls its initializer. Then its code lacks that name.
     """
     caller = sys._getframe(1).f_back  # pyright: ignore[reportPrivateUsage]
     if caller is not None and _names_function(caller, function):
-        installers.update(_find_package(caller.f_code.co_filename))
+        add_calling_file(caller.f_code.co_filename)
     _authors.clear()  # The setting `own_code` may have changed, too.
 
 
@@ -55,19 +54,6 @@ def _names_function(caller: FrameType, function: object) -> bool:
     names = caller.f_code.co_names
     has_alias = any(caller.f_globals.get(name) is function for name in names)
     return has_alias or getattr(function, "__name__", "") in names
-
-
-def _find_package(file: str) -> list[str]:
-    """Return the outermost regular package of an installed file. Dependencies may share a namespace package."""
-    root, separator, path = file.rpartition("-packages/")
-    if not separator:
-        return []
-    directory = root + separator
-    for name in path.split("/")[:-1]:
-        directory += f"{name}/"
-        if os.path.exists(f"{directory}__init__.py"):
-            return [directory]
-    return [file]
 
 
 def find_author_frame(depth: int = 1, frame: FrameType | None = None) -> FrameType:
@@ -101,17 +87,17 @@ def find_format(message: object, pathname: str, frame: FrameType) -> str | None:
         return "" if is_passed_on else None
     if type(message) is not str:
         return ""
-    if message in _list_literals(code):
+    if message in list_literals(code):
         return message
     # Some dependencies, such as gunicorn, wrap their logger in a function that takes `*args`.
     if code.co_flags & _HAS_VARARGS and frame.f_back:
         code = frame.f_back.f_code
-        if message in _list_literals(code) and _find_author(code.co_filename) is _DEPENDENCY:
+        if message in list_literals(code) and _find_author(code.co_filename) is _DEPENDENCY:
             return message
     return ""
 
 
-def _list_literals(code: CodeType) -> set[str]:
+def list_literals(code: CodeType) -> set[str]:
     known = _literals.get(id(code))
     if known is None:
         if len(_literals) >= _CACHE_SIZE:
@@ -133,8 +119,8 @@ def _find_author(file: str) -> str:
 def _classify(file: str) -> str:
     if file.startswith(_THIS_LIBRARY):
         return _FORWARDER
-    if not is_library(file) or file.startswith(tuple(installers)):
+    if not is_library(file):
         return _PROGRAM
-    module = file.rpartition("-packages/")[2].removeprefix(STANDARD_LIBRARY[-1]).removesuffix(".py")
+    module = split_installed(file)[1].removeprefix(STANDARD_LIBRARY[-1]).removesuffix(".py")
     is_forwarder = any(f"{module}/".startswith(f"{name}/") for name in _FORWARDERS)
     return _FORWARDER if is_forwarder else _DEPENDENCY

@@ -11,7 +11,6 @@ import functools
 import sys
 import traceback
 
-from aggregator.client.own_code import calling_files
 from aggregator.client.handover import is_daemon_process
 from aggregator.client.logs import (
     hide_own_frame,
@@ -21,6 +20,7 @@ from aggregator.client.logs import (
     share_with_tasks,
 )
 from aggregator.client.marks import inherit_report, pickle_with_report, replaces_line
+from aggregator.client.own_code import calling_files
 from aggregator.client.printed import is_drawn
 
 TYPE_CHECKING = False

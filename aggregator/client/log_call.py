@@ -1,4 +1,8 @@
-"""One call that logs an error. An exception names the error if the call has one, and else its format does."""
+"""One call that logs an error. An exception names the error if the call has one, and else its format does.
+
+The format is the message that the program has written, before an adapter, a processor or a logger changes it.
+`LogCall.set_format` has the rule for all loggers.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +13,12 @@ from itertools import islice
 from traceback import walk_stack, walk_tb
 
 from aggregator.client.authors.formats import find_author_frame, find_format
-from aggregator.client.capture import LINE_CHARS, is_library, read_message
+from aggregator.client.authors.literals import is_constant
+from aggregator.client.capture import LINE_CHARS, find_caller, is_library, read_message
 from aggregator.client.log_fields import read_log_fields
-from aggregator.client.logged.masking import keep_rendered_words
-from aggregator.client.logged.structlog_calls import fill_in
+from aggregator.client.logged.adapters import adds_only_literals, find_adapter_call, read_given_message
+from aggregator.client.logged.masking import choose_text, is_unmasked, keep_rendered_words
+from aggregator.client.logged.structlog_calls import fill_in, find_awaiting_caller, read_given_event
 from aggregator.client.printed import find_crash
 from aggregator.client.reraise import find_told, is_raised_next, tells_of
 from aggregator.output import dask
@@ -28,6 +34,7 @@ VALUES = r"%(?:\(\w+\))?[^a-zA-Z%]*[a-zA-Z]|\{[^{}]*\}"  # in the template of a 
 FRAMES_OF_STRUCTLOG = 12  # between the program and `logging`
 TRACEBACK = "Traceback (most recent call last)"
 ARGUMENTS = 32  # that are searched
+WRAPPERS = 4  # A constant may pass through so many functions on its way to a logger.
 
 
 class LogCall:
@@ -38,6 +45,10 @@ class LogCall:
     ) -> None:
         self.text = text[:LINE_CHARS]
         self._whole_text = text
+        self.message = self.text  # It lacks what an adapter has added to the text.
+        self.awaiting: FrameType | None = (
+            None  # This function awaits the call, which runs in another thread.
+        )
         self.template = template
         self.exc_info = exc_info
         self.arguments = arguments
@@ -45,6 +56,42 @@ class LogCall:
         self.fields: Iterable[Mapping[str, Any]] = ()  # structlog keeps its fields apart from `extra`.
         self._given: BaseException | None = None
         self.is_held = False  # its exception is raised further, so its report waits for the outcome
+
+    def set_format(self, given: object, is_filled: bool) -> None:
+        """Name the error after the message that the program has given, if that is a constant or `is_filled` in.
+
+        An f-string has no format, so the node finds the values in its text. A computed format must not bring back what
+        the program has masked in the text.
+        """
+        if is_filled:
+            is_format = is_unmasked(str(given), self._whole_text) or self._is_constant(given)
+            self.template = str(given) if is_format else ""
+        elif given is None or self._is_constant(given):  # A call of structlog may have only fields.
+            self.template = choose_text(str(given), self.text)
+        else:
+            self.template = ""
+
+    def _is_constant(self, given: object) -> bool:
+        if self.awaiting:  # Its callers leave the stack while it waits.
+            return is_constant(given, self.awaiting)
+        frames = islice(walk_stack(find_caller()), 1 + WRAPPERS)
+        return any(is_constant(given, frame) for frame, _ in frames)
+
+    def read_adapter(self, adapted: object) -> None:
+        """Take the call as if the program had given it to a plain logger. The logger has got the message `adapted`."""
+        call = find_adapter_call()
+        given = call and read_given_message(call, adapted)
+        if call is None or given is adapted or type(given) is not str:
+            return
+        is_filled = bool(call.f_locals.get("args", self.arguments))
+        if is_filled:
+            self.set_format(given, is_filled)
+        if type(adapted) is not str or not given or given not in adapted:
+            return
+        before, _, after = adapted.partition(given)
+        if not is_filled and adds_only_literals(call, (before, after)) and self._is_constant(given):
+            return  # The whole text is constant.
+        self.message = self._whole_text.removeprefix(before).removesuffix(after)[:LINE_CHARS]
 
     def read_structlog(self) -> None:
         """Take the call as the program made it, but without the words and fields that the rendered line lacks."""
@@ -58,11 +105,10 @@ class LogCall:
                 rendered, self.text = self._whole_text, fill_in(event, arguments)
                 if type(event) is str:
                     self.text = keep_rendered_words(self.text, rendered)
-                # An f-string is its own template.
-                self.template = str(event) if arguments else self.text
+                self.message, self.awaiting = self.text, find_awaiting_caller()
+                given, filled = read_given_event(frame)
+                self.set_format(given, is_filled=bool(arguments or filled))
                 self.exc_info = fields.get("exc_info")
-                # the default logger has filled in its arguments already
-                filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()
                 self.arguments = (*arguments, *filled, *fields.values())
                 self.fields = _yield_rendered_fields(frame, rendered)
                 return
@@ -112,9 +158,8 @@ class LogCall:
 
     def find_dependency_format(self) -> str | None:
         """Return the format string if a dependency makes this call. See `find_format`."""
-        return find_format(
-            self.template or self.extra.get("msg"), self.extra.get("pathname", ""), find_author_frame()
-        )
+        message, author = self.template or self.extra.get("msg"), find_author_frame(frame=self.awaiting)
+        return find_format(message, self.extra.get("pathname", ""), author)
 
     def has_words(self) -> bool:
         return bool(re.search(r"\w", re.sub(VALUES, "", self.template)))
@@ -123,7 +168,7 @@ class LogCall:
         """Empty if the template has no words, as in `%s: %s`. Then only the text says which error it is."""
         if not self.has_words():
             return ()
-        status = find_status(self.text, self.template)
+        status = find_status(self.message, self.template)
         return self.template, _name_place(caller), *([status] if status else [])
 
 

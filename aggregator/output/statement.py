@@ -7,10 +7,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 LINES = 5  # after the first one; Sentry's SDKs send no more
+_LOG_CALLS = (".error(", ".critical(", ".aerror(", ".acritical(")
 
 
 def is_unfinished(line: str) -> bool:
-    reports = line.startswith(("raise ", "throw ")) or line.endswith((".error(", ".critical("))
+    reports = line.startswith(("raise ", "throw ")) or line.endswith(_LOG_CALLS)
     return reports and line.count("(") > line.count(")")
 
 

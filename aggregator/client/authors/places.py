@@ -25,12 +25,12 @@ def find_place(caller: FrameType, record: Mapping[str, Any]) -> FrameType:
     named = record.get("funcName"), record.get("lineno")
     frames = islice(walk_stack(caller), _STACK_LEVELS)
     place = next((frame for frame, line in frames if (frame.f_code.co_name, line) == named), caller)
-    while place.f_back is not None and _is_logger(place):
+    while place.f_back is not None and is_logger(place):
         place = place.f_back
     return place
 
 
-def _is_logger(frame: FrameType) -> bool:
+def is_logger(frame: FrameType) -> bool:
     if name_package(frame) in LOGGERS:
         return True
     if frame.f_code.co_varnames[:1] != ("self",):

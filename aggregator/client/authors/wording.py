@@ -105,14 +105,14 @@ def _list_literals(code: CodeType, offset: int) -> tuple[str, ...]:
         if each.opname == "LOAD_CONST"
         and type(each.argval) is str
         and following.argval != "join"
-        and (offset == _WHOLE_FUNCTION or _is_within(each.positions, call))
+        and (offset == _WHOLE_FUNCTION or is_within(each.positions, call))
     ]
     # A single name is more likely a key, as in `row["name"]`, unless it is all that the call says.
     texts = [each for each in texts if not (each.isascii() and each.isidentifier())] or texts[:1]
     return tuple(literal for each in texts for literal in GAP().split(each.replace("%%", "%")))
 
 
-def _is_within(inner: Positions | None, outer: Positions | None) -> bool:
+def is_within(inner: Positions | None, outer: Positions | None) -> bool:
     if not (inner and outer and inner.lineno and outer.lineno):
         return False
     start, end = (

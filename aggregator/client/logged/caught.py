@@ -31,7 +31,9 @@ from aggregator.client.reraise import is_raised_again, watch_exit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from types import FrameType
+    from typing import Any
 
 
 def find_caught_bug(caller: FrameType, text: str, is_quoted: bool) -> BaseException | None:
@@ -53,6 +55,19 @@ def find_caught_bug(caller: FrameType, text: str, is_quoted: bool) -> BaseExcept
     # Before a `raise`, `errors` holds such a line, so that an outer handler can replace it with a longer stack trace.
     is_held = (is_quoted or caller is handler) and list_raises_after(handler.f_code, handler.f_lasti)
     return None if is_held and not watch_exit(exception) else bug
+
+
+def find_step_failure(record: Mapping[str, Any]) -> tuple[BaseException, str] | None:
+    """Return the exception and the step if Dagster logs a failed step, as it does for a failed type check.
+
+    Such an exception has no frame of the program, so only the step tells where the bug is.
+    """
+    event, exception = record.get("dagster_event"), sys.exception()
+    if not getattr(event, "is_step_failure", False) or not isinstance(exception, Exception):
+        return None
+    step = str(getattr(event, "step_key", "")).partition("[")[0]  # `load[berlin]` is one run of `load`.
+    # With `raise_on_error`, Dagster goes on to raise the exception that it has wrapped, which must not count again.
+    return getattr(exception, "user_exception", exception), step
 
 
 def _shows_message(text: str, exception: BaseException) -> bool:

@@ -33,7 +33,7 @@ from aggregator.client.authors.places import find_place
 from aggregator.client.capture import find_caller, is_library, name_package, read_message
 from aggregator.client.ignored import is_callers_mistake, is_listed, is_stop
 from aggregator.client.log_call import LogCall
-from aggregator.client.logged.caught import find_caught_bug
+from aggregator.client.logged.caught import find_caught_bug, find_step_failure
 from aggregator.client.look_ahead import shows_exception_next
 from aggregator.client.marks import (
     expect_raise,
@@ -195,7 +195,7 @@ class LoggedErrors:
             self._report_traceback(lines)
             return
         exception, told = call.find_exceptions()
-        caller = find_caller()
+        caller = call.awaiting or find_caller()
         is_ahead = False  # The call is a mere sentence, and a later call will show the exception.
         if exception is None and (current := self._logged.printed or sys.exception() or find_crash()):
             writer = find_writer(caller)
@@ -210,6 +210,9 @@ class LoggedErrors:
             "fields": call.fields,
             "logged_format": call.find_dependency_format(),
         }
+        if exception is None and (failure := find_step_failure(call.extra)):
+            exception, step = failure
+            options["fingerprint"] = ("{{ default }}", step)
         if options["logged_format"] is not None and self._is_follow_up(call.text, exception, caller):
             return
         if exception is None and told is not None and is_hidden_next(told):
@@ -278,11 +281,17 @@ class LoggedErrors:
 
     def _report_line(self, call: LogCall, place: FrameType, hook: str, options: dict[str, Any]) -> str:
         """Report the text of a call as an error of its own, and return the id of the record."""
-        line = Error(call.text).with_traceback(TracebackType(None, place, place.f_lasti, place.f_lineno))
+        line = Error(call.message).with_traceback(
+            TracebackType(None, place, place.f_lasti, place.f_lineno)
+        )
         # A held line may still be withdrawn, so its record must not be due before that.
         options["may_fold"], options["is_replaceable"] = not call.is_held, call.is_held
         if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
             options["message_format"] = options["logged_format"]
+        if call.message != call.text and self._client.settings.log_lines:
+            options["context"] = {
+                "logged": call.text.partition("\n")[0]
+            }  # A search finds the adapter's ids.
         self._hooks.capture(hook, line, fingerprint=call.make_fingerprint(place), **options)
         return find_report(line)
 

@@ -198,7 +198,7 @@ class Loggers:
             pass
         if record["level"].no >= logging.ERROR:
             with self._hooks.guard:
-                self._errors.report(_read_loguru_record(record, given, text))
+                self._errors.report(_read_loguru_record(record, text))
 
     def _keep_loguru_line(self, record: Any, text: str) -> None:
         notice_fork()
@@ -281,7 +281,11 @@ def _read_record(given: logging.LogRecord, handled: logging.LogRecord, text: str
     fields = vars(given)
     for name in fields.keys() - USUAL:
         fields[name] = getattr(handled, name, None)
-    return LogCall(text, template, exc_info, given.args, fields)
+    call = LogCall(text, template, exc_info, given.args, fields)
+    if template and handled.msg is not given.msg:  # A filter may have masked a part of an f-string.
+        call.set_format(template, is_filled=True)
+    call.read_adapter(given.msg)
+    return call
 
 
 def _choose_loguru_sinks(handler: Any) -> tuple[Sequence[Any], bool]:
@@ -304,16 +308,11 @@ def _read_loguru_call() -> dict[str, Any]:
     return frame.f_locals if frame.f_code.co_name == "_log" else {}
 
 
-def _read_loguru_record(record: Any, given: str, text: str) -> LogCall:
-    """`text` is the message `given`, as the filters have left it."""
+def _read_loguru_record(record: Any, text: str) -> LogCall:
+    """`text` is the message, as the patchers and filters have left it."""
     call = _read_loguru_call()
-    template = record.get("template") or call.get("message")
-    arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
-    if not isinstance(template, str):
-        template = ""
-    elif template == given or not (arguments or call.get("colors")):
-        # An f-string is its own template. A patcher has masked it before any sink got the message.
-        template = choose_text(template, text)
+    given, keywords = call.get("message", text), call.get("kwargs", {})
+    arguments = (*call.get("args", ()), *keywords.values())
     fields = {  # They have the names that `logging` gives them.
         "msg": call.get("message"),
         "levelno": record["level"].no,
@@ -321,7 +320,16 @@ def _read_loguru_record(record: Any, given: str, text: str) -> LogCall:
         "lineno": record.get("line"),
     }
     extra = {**record.get("extra", {}), **fields}
-    return LogCall(text, template, record["exception"], arguments, extra)
+    logged = LogCall(text, "", record["exception"], arguments, extra)
+    # Keywords may be mere fields. The markup of colours is replaced like a gap.
+    format = given if isinstance(given, str) else ""
+    is_filled = (
+        call.get("args") or (keywords and "{" in format) or (call.get("colors") and "</" in format)
+    )
+    logged.set_format(given, bool(is_filled))
+    if format and format in text and not (is_filled or logged.template):
+        logged.message = format[:LINE_CHARS]  # A patcher may have added an id to an f-string.
+    return logged
 
 
 def _is_failure_warning(record: logging.LogRecord) -> bool:

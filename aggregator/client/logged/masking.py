@@ -12,6 +12,8 @@ import logging
 import re
 from json.encoder import encode_basestring, encode_basestring_ascii
 
+from aggregator.redact.gaps import GAP
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -53,6 +55,11 @@ def read_text(record: logging.LogRecord | GivenRecord) -> str:
 def choose_text(given: str, changed: object) -> str:
     """A handler that only adds a colour or a prefix has masked nothing, and must not rename the error."""
     return changed if isinstance(changed, str) and given not in changed else given
+
+
+def is_unmasked(format: str, text: str) -> bool:
+    """Whether the text shows all that the format has between its gaps."""
+    return all(part in text for each in format.split("%%") for part in GAP().split(each))
 
 
 def is_rendered(text: str, rendered: str) -> bool:

@@ -8,10 +8,13 @@ from __future__ import annotations
 
 import sys
 import time
+import weakref
+from contextvars import ContextVar
 
 from aggregator.client.authors.formats import find_author_frame, find_format
-from aggregator.client.capture import LogLine, find_caller
+from aggregator.client.capture import LogLine, find_caller, name_package
 from aggregator.client.logged.masking import is_rendered
+from aggregator.client.logs import hide_own_frame, replace_method
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,6 +22,38 @@ if TYPE_CHECKING:
     from typing import Any
 
 _FRAMES = 6  # At most this many frames lie between `_proxy_to_logger` and a hook.
+
+# It has the format of the last awaited call, and its coroutine, which has the arguments.
+_awaited: ContextVar[tuple[object, weakref.ref[Any]]] = ContextVar("__aggregator_awaited__")
+
+
+def keep_awaited_formats(native: Any) -> None:
+    """The default logger's `aerror` overwrites its format with the finished text, and logs that in another thread."""
+    interpolate = native._maybe_interpolate
+
+    def keep_format(event: object, args: object) -> object:
+        if args and (coroutine := sys._getframe(1).f_generator):  # pyright: ignore[reportPrivateUsage]
+            _awaited.set((event, weakref.ref(coroutine)))
+        try:
+            return interpolate(event, args)
+        except BaseException as exception:
+            hide_own_frame(exception)
+            raise
+
+    replace_method(native, "_maybe_interpolate", keep_format)
+
+
+def read_given_event(call: FrameType) -> tuple[object, tuple[Any, ...]]:
+    """Return the program's message, and the arguments that the default logger has filled in before `call`."""
+    event, method = call.f_locals["event"], call.f_back
+    if method is None or name_package(method) != "structlog":
+        return event, ()
+    if method.f_code.co_name != "<lambda>":
+        return method.f_locals.get("event", event), method.f_locals.get("args", ())
+    format, reference = _awaited.get((None, lambda: None))
+    frame = getattr(reference(), "cr_frame", None)
+    is_this_call = frame is not None and frame.f_locals["event"] is event
+    return (format, frame.f_locals["args"]) if frame and is_this_call else (event, ())
 
 
 def find_structlog_call(depth: int) -> FrameType | None:
@@ -61,18 +96,17 @@ def read_structlog_line(call: FrameType, rendered: str, level: str, logger: str)
     text = next((each for each in texts if is_rendered(each, rendered)), None)
     if text is None:
         return None
-    caller = _find_awaiting_caller() or find_caller()
+    caller = find_awaiting_caller() or find_caller()
     author = find_author_frame(frame=caller)
     template = find_format(event, "", author)
-    if template == "" and call.f_back and call.f_back.f_globals["__name__"].startswith("structlog."):
-        # The default logger has filled in its arguments already.
-        template = find_format(call.f_back.f_locals.get("event"), "", author)
+    if template == "":
+        template = find_format(read_given_event(call)[0], "", author)
     return LogLine(
         time.time(), level, logger or str(caller.f_globals.get("__name__")), text, template, author
     )
 
 
-def _find_awaiting_caller() -> FrameType | None:
+def find_awaiting_caller() -> FrameType | None:
     """`await log.ainfo(…)` logs in another thread, so structlog notes its caller in a context variable."""
     variable = getattr(sys.modules.get("structlog.contextvars"), "_ASYNC_CALLING_STACK", None)
     return variable and variable.get(None)

@@ -73,7 +73,7 @@ depot.fail()
         None,
     ]
     assert "message_format" not in record
-    assert record["exceptions"][0]["frames"][0]["in_app"] is False  # The signature does not change.
+    assert record["exceptions"][0]["frames"][0]["in_app"] is True
 
 
 def test_message_is_marked_if_the_call_has_words_and_arguments(tmp_path):

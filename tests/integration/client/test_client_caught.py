@@ -53,7 +53,7 @@ HANDLERS = {
 }
 
 MILL = """
-import json, logging, loguru, mailer
+import json, logging, loguru, mailer, types
 log = logging.getLogger("mill")
 def say(): log.error("the step has failed")
 def wrap(step):
@@ -90,6 +90,13 @@ def say_with_loguru(): loguru.logger.error("the step has failed")
 def load(): json.loads("")
 def generate(): eval("1 / 0")
 def sum_up(): log.error('Execution of run for "a" failed. Steps failed: []', extra={"dagster_event": 1})
+def run_step(step, key, raises=False):
+    try: wrap(step)
+    except RuntimeError as error:
+        error.user_exception = error.__cause__
+        event = types.SimpleNamespace(is_step_failure=True, step_key=key)
+        log.error(f'Execution of step "{key}" failed.', extra={"dagster_event": event})
+        if raises: raise error.user_exception
 def skip(): logging.getLogger("dagster").error("Dependencies for step b failed: ['a']. Not executing.")
 """
 MAILER = "import logging\ndef send(): logging.error('no mail was sent')"
@@ -156,6 +163,23 @@ def test_error_line_of_a_dependency_reports_the_exception_that_left_the_program(
     # The exception that was raised again has the frames of its callers, as it has without the line.
     (raised,) = found["mill.run_and_raise(weigh)"]
     assert raised["exceptions"][0]["frames"][0]["function"] == "play"
+
+
+def test_own_failures_of_dagster_are_told_apart_by_their_exception_and_step(tmp_path):
+    (root := tmp_path / "site-packages").mkdir()
+    (root / "mill.py").write_text(MILL)
+    (root / "mailer.py").write_text(MAILER)
+    steps = {
+        "mill.load, 'read[berlin]'": [("JSONDecodeError", ["{{ default }}", "read"])],
+        "mill.load, 'store', raises=True": [("JSONDecodeError", ["{{ default }}", "store"])],
+        "mill.generate, 'read'": [("ZeroDivisionError", ["{{ default }}", "read"])],
+        "weigh, 'read'": [("KeyError", None)],
+    }
+    head = f"sys.path.append({str(root)!r})\nimport mill\n"
+    found = play(tmp_path, {step: f"mill.run_step({step})" for step in steps}, head)
+    assert {
+        step: [(each["type"], each.get("fingerprint")) for each in found[step]] for step in steps
+    } == steps
 
 
 def test_only_the_warnings_of_temporal_about_a_failure_are_errors(tmp_path):

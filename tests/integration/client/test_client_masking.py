@@ -77,7 +77,7 @@ def test_value_that_a_filter_masks_is_not_sent(tmp_path, code):
 )
 def test_f_string_that_loguru_masks_is_not_the_fingerprint(tmp_path, setup):
     (record,) = run_program(tmp_path, setup + '; guru.error(f"no chart for {number}")')
-    assert record["fingerprint"][0] == "no chart for [patient]"
+    assert (record["message"], record.get("fingerprint")) == ("no chart for [patient]", None)
 
 
 @pytest.mark.long

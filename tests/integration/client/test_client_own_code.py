@@ -1,6 +1,8 @@
 """A package that the team has installed is the program's own code."""
 
 import json
+import shutil
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -9,6 +11,8 @@ from aggregator.client import own_code
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from tests.integration.client.reports import report
+from tests.integration.fake_node import FakeNode
+from tests.integration.programs import run
 
 LOCAL = {"url": "file:///src/depot", "dir_info": {}}
 
@@ -81,6 +85,55 @@ def test_installed_package_gives_the_error_of_the_checkout(tmp_path):
     assert find_name("b/site-packages", None, ", own_code=['depot']") == checkout
     assert find_name("c/site-packages", None, AGGREGATOR_OWN_CODE="shop,depot") == checkout
     assert find_name("d/site-packages", None).name != checkout.name
+
+
+MAIN = """
+import aggregator, mill
+from {0}labels import print_label
+def run():
+    aggregator.install("depot")
+    mill.call(print_label, None)
+def watch():
+    with aggregator.watch(service="depot"): mill.call(print_label, None)
+"""
+# Each layout has the directory of the two modules of `depot`, its further files, and the code that starts it.
+LAYOUTS = {
+    "package": ("depot/", ["depot/__init__.py"], "import depot.main; depot.main.run()"),
+    "watch": ("depot/", ["depot/__init__.py"], "import depot.main; depot.main.watch()"),
+    "namespace": ("acme/", [], "import acme.main; acme.main.run()"),
+    "modules": ("", [], "import main; main.run()"),
+}
+
+
+@pytest.mark.parametrize(
+    "layout", ["package", *(pytest.param(each, marks=pytest.mark.long) for each in list(LAYOUTS)[1:])]
+)
+def test_wheel_that_installs_the_library_gives_the_error_of_the_checkout(tmp_path, layout):
+    directory, further, start = LAYOUTS[layout]
+
+    def find_name(folder, dependencies):
+        root = tmp_path / folder
+        install(root, "depot", f"{directory}labels.py", origin=None)
+        for file in further:
+            (root / file).touch()
+        (root / f"{directory}main.py").write_text(MAIN.format(directory.replace("/", ".")))
+        with (root / "depot-1.0.dist-info/RECORD").open("a") as files:
+            files.write(f"{directory}main.py,,\n")
+        if folder == "src":
+            shutil.rmtree(root / "depot-1.0.dist-info")
+        mill = install(tmp_path / dependencies, "mill", "mill.py", origin=None)
+        Path(mill).write_text("def call(work, value): work(value)")
+        with FakeNode(tmp_path / "ingest.sock") as node:
+            run(
+                tmp_path,
+                f"import sys; sys.path[:1] = {str(root)!r}, {str(tmp_path / dependencies)!r}\n{start}",
+            )
+        return sign(msgspec.convert(node.records[0], ErrorRecord))
+
+    checkout = find_name("src", "venv/site-packages")
+    assert checkout.where == "labels.print_label"
+    assert find_name("site-packages", "site-packages") == checkout
+    assert find_name("target", "target") == checkout
 
 
 # Cython gives its frames the variables of their module, and the relative path of their source.

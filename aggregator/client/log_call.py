@@ -13,7 +13,7 @@ from itertools import islice
 from traceback import walk_stack, walk_tb
 
 from aggregator.client.authors.formats import find_author_frame, find_format
-from aggregator.client.authors.literals import is_constant
+from aggregator.client.authors.literals import is_constant, may_pass_on
 from aggregator.client.capture import LINE_CHARS, find_caller, is_library, read_message
 from aggregator.client.log_fields import read_log_fields
 from aggregator.client.logged.adapters import adds_only_literals, find_adapter_call, read_given_message
@@ -34,7 +34,6 @@ VALUES = r"%(?:\(\w+\))?[^a-zA-Z%]*[a-zA-Z]|\{[^{}]*\}"  # in the template of a 
 FRAMES_OF_STRUCTLOG = 12  # between the program and `logging`
 TRACEBACK = "Traceback (most recent call last)"
 ARGUMENTS = 32  # that are searched
-WRAPPERS = 4  # A constant may pass through so many functions on its way to a logger.
 
 
 class LogCall:
@@ -46,9 +45,9 @@ class LogCall:
         self.text = text[:LINE_CHARS]
         self._whole_text = text
         self.message = self.text  # It lacks what an adapter has added to the text.
-        self.awaiting: FrameType | None = (
-            None  # This function awaits the call, which runs in another thread.
-        )
+        self._caller: FrameType | None = None
+        # This function awaits the call, which runs in another thread.
+        self._awaiting: FrameType | None = None
         self.template = template
         self.exc_info = exc_info
         self.arguments = arguments
@@ -64,7 +63,7 @@ class LogCall:
         the program has masked in the text.
         """
         if is_filled:
-            is_format = is_unmasked(str(given), self._whole_text) or self._is_constant(given)
+            is_format = self._is_constant(given) or is_unmasked(str(given), self._whole_text)
             self.template = str(given) if is_format else ""
         elif given is None or self._is_constant(given):  # A call of structlog may have only fields.
             self.template = choose_text(str(given), self.text)
@@ -72,23 +71,31 @@ class LogCall:
             self.template = ""
 
     def _is_constant(self, given: object) -> bool:
-        if self.awaiting:  # Its callers leave the stack while it waits.
-            return is_constant(given, self.awaiting)
-        frames = islice(walk_stack(find_caller()), 1 + WRAPPERS)
-        return any(is_constant(given, frame) for frame, _ in frames)
+        if self._awaiting:  # Its callers leave the stack while it waits.
+            return is_constant(given, self._awaiting)
+        frame = self.find_caller()
+        while not is_constant(given, frame):
+            if frame.f_back is None or not may_pass_on(given, frame):
+                return False
+            frame = frame.f_back
+        return True
+
+    def find_caller(self) -> FrameType:
+        self._caller = self._caller or find_caller()
+        return self._awaiting or self._caller
 
     def read_adapter(self, adapted: object) -> None:
         """Take the call as if the program had given it to a plain logger. The logger has got the message `adapted`."""
         call = find_adapter_call()
         given = call and read_given_message(call, adapted)
-        if call is None or given is adapted or type(given) is not str:
+        if call is None or given is adapted or not issubclass(type(given), str):
             return
-        is_filled = bool(call.f_locals.get("args", self.arguments))
+        is_filled, words = bool(call.f_locals.get("args", self.arguments)), str(given)
         if is_filled:
             self.set_format(given, is_filled)
-        if type(adapted) is not str or not given or given not in adapted:
+        if type(adapted) is not str or not words or words not in adapted:
             return
-        before, _, after = adapted.partition(given)
+        before, _, after = adapted.partition(words)
         if not is_filled and adds_only_literals(call, (before, after)) and self._is_constant(given):
             return  # The whole text is constant.
         self.message = self._whole_text.removeprefix(before).removesuffix(after)[:LINE_CHARS]
@@ -105,7 +112,7 @@ class LogCall:
                 rendered, self.text = self._whole_text, fill_in(event, arguments)
                 if type(event) is str:
                     self.text = keep_rendered_words(self.text, rendered)
-                self.message, self.awaiting = self.text, find_awaiting_caller()
+                self.message, self._awaiting = self.text, find_awaiting_caller()
                 given, filled = read_given_event(frame)
                 self.set_format(given, is_filled=bool(arguments or filled))
                 self.exc_info = fields.get("exc_info")
@@ -158,7 +165,7 @@ class LogCall:
 
     def find_dependency_format(self) -> str | None:
         """Return the format string if a dependency makes this call. See `find_format`."""
-        message, author = self.template or self.extra.get("msg"), find_author_frame(frame=self.awaiting)
+        message, author = self.template or self.extra.get("msg"), find_author_frame(frame=self._awaiting)
         return find_format(message, self.extra.get("pathname", ""), author)
 
     def has_words(self) -> bool:

@@ -74,6 +74,10 @@ def find_author_frame(depth: int = 1, frame: FrameType | None = None) -> FrameTy
         frame = outer
 
 
+def is_forwarder(frame: FrameType) -> bool:
+    return _find_author(frame.f_code.co_filename) is _FORWARDER
+
+
 def find_format(message: object, pathname: str, frame: FrameType) -> str | None:
     """Return the format string of the log call in `frame`, or None if the program itself makes the call.
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _MEMBERS = 256  # So many items of a dictionary of messages are searched.
+_HAS_STARS = 0x0C  # inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 _VARIABLES = ("LOAD_FAST", "LOAD_DEREF", "LOAD_NAME", "LOAD_GLOBAL")
 
 
@@ -38,12 +39,23 @@ def is_constant(message: object, frame: FrameType) -> bool:
     return any(each is message for each in values)
 
 
+def may_pass_on(message: object, frame: FrameType) -> bool:
+    """Whether the function may have got the message from its caller, as a helper for logging does."""
+    code = frame.f_code
+    parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+    return bool(code.co_flags & _HAS_STARS) or any(
+        frame.f_locals.get(name) is message for name in parameters
+    )
+
+
 def _list_members(name: str, owner: Any, names: tuple[str, ...]) -> list[object]:
-    """Return these attributes of a module or class, or the items of a constant dictionary."""
-    kind: Any = type(owner)  # pyright: ignore[reportUnknownVariableType] - `isinstance` would wake a lazy object
-    if kind is dict and name.isupper():
-        return list(islice(owner.values(), _MEMBERS))
-    return list(map(vars(owner).get, names)) if kind is ModuleType or issubclass(kind, type) else []
+    """Return these attributes of a module or class, and the values of an enum or a constant dictionary."""
+    # `isinstance` would wake a lazy object of the program.
+    is_namespace = issubclass(type(owner), type) or type(owner) is ModuleType
+    members: Any = vars(owner) if is_namespace else owner
+    if is_namespace:
+        return [*map(members.get, names), *islice(members.get("_value2member_map_", ()), _MEMBERS)]
+    return list(islice(members.values(), _MEMBERS)) if type(owner) is dict and name.isupper() else []
 
 
 def find_argument_in(text: str, frame: FrameType) -> str:

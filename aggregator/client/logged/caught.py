@@ -5,7 +5,7 @@ would share one issue, and the issue would not say where they are. So the except
 
 - The program logs the exception's text in `except Exception`, as in `log.error(f"job {id} failed: {error}")`.
 - A dependency logs any error while it handles an exception that came out of the program's code. For example, Dagster
-  logs only `Execution of step "load" failed.`
+  logs only `Execution of step "load" failed.` If Dagster itself has failed the step, its exception is the error, too.
 
 A narrow handler of the program, such as `except ValueError`, expects its failure, so its line stays the error.
 So does a line that names only the exception's type, because people write such lines to keep personal data out of logs.
@@ -64,6 +64,8 @@ def find_step_failure(record: Mapping[str, Any]) -> tuple[BaseException, str] | 
     """
     event, exception = record.get("dagster_event"), sys.exception()
     if not getattr(event, "is_step_failure", False) or not isinstance(exception, Exception):
+        return None
+    if is_stop(exception) or _find_program_failure(exception) is not None:
         return None
     step = str(getattr(event, "step_key", "")).partition("[")[0]  # `load[berlin]` is one run of `load`.
     # With `raise_on_error`, Dagster goes on to raise the exception that it has wrapped, which must not count again.

@@ -195,7 +195,7 @@ class LoggedErrors:
             self._report_traceback(lines)
             return
         exception, told = call.find_exceptions()
-        caller = call.awaiting or find_caller()
+        caller = call.find_caller()
         is_ahead = False  # The call is a mere sentence, and a later call will show the exception.
         if exception is None and (current := self._logged.printed or sys.exception() or find_crash()):
             writer = find_writer(caller)
@@ -289,9 +289,8 @@ class LoggedErrors:
         if call.arguments and call.has_words():  # Otherwise only the message says what the error is.
             options["message_format"] = options["logged_format"]
         if call.message != call.text and self._client.settings.log_lines:
-            options["context"] = {
-                "logged": call.text.partition("\n")[0]
-            }  # A search finds the adapter's ids.
+            # A search must find the ids that an adapter has added.
+            options["context"] = {"logged": call.text.partition("\n")[0]}
         self._hooks.capture(hook, line, fingerprint=call.make_fingerprint(place), **options)
         return find_report(line)
 

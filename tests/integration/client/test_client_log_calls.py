@@ -75,6 +75,7 @@ CONSTANTS = {
     "late": "the van is late",
     "TEXTS['full']": "the van is full",
     "Texts.TORN": "the label is torn",
+    "Event.LOST.value": "parcel_lost",
     "texts.WET": "the parcel is wet",
 }
 COMPUTED = (
@@ -154,6 +155,7 @@ SPECIAL = {
         "no van %d",
         "no van <n>",
     ),
+    ("Prefix(log)", "logger.error(Event.LOST)"): (None, "parcel_lost"),
     ("Braces(log)", "logger.error('no van for {}', parcel)"): ("no van for {}", "no van for <n>"),
     ("Fixed(log)", "logger.error('no van')"): (None, "[billing] no van"),
 }

@@ -58,18 +58,19 @@ def find_caught_bug(caller: FrameType, text: str, is_quoted: bool) -> BaseExcept
 
 
 def find_step_failure(record: Mapping[str, Any]) -> tuple[BaseException, str] | None:
-    """Return the exception and the step if Dagster logs a failed step, as it does for a failed type check.
+    """Return the exception and the step if Dagster logs a failure of its own, such as a failed type check.
 
-    Such an exception has no frame of the program, so only the step tells where the bug is.
+    Such an exception has no frame of the program, so only the step tells where the bug is. The job takes the
+    place of the step if the run fails outside its steps. `load[berlin]` is one run of the step `load`.
     """
     event, exception = record.get("dagster_event"), sys.exception()
-    if not getattr(event, "is_step_failure", False) or not isinstance(exception, Exception):
+    if event is None or not isinstance(exception, Exception):
         return None
     if is_stop(exception) or _find_program_failure(exception) is not None:
         return None
-    step = str(getattr(event, "step_key", "")).partition("[")[0]  # `load[berlin]` is one run of `load`.
+    step = str(getattr(event, "step_key", None) or getattr(event, "job_name", ""))
     # With `raise_on_error`, Dagster goes on to raise the exception that it has wrapped, which must not count again.
-    return getattr(exception, "user_exception", exception), step
+    return getattr(exception, "user_exception", exception), step.partition("[")[0]
 
 
 def _shows_message(text: str, exception: BaseException) -> bool:

@@ -94,7 +94,7 @@ def run_step(step, key, raises=False):
     try: wrap(step)
     except RuntimeError as error:
         error.user_exception = error.__cause__
-        event = types.SimpleNamespace(is_step_failure=True, step_key=key)
+        event = types.SimpleNamespace(step_key=key)
         log.error(f'Execution of step "{key}" failed.', extra={"dagster_event": event})
         if raises: raise error.user_exception
 def skip(): logging.getLogger("dagster").error("Dependencies for step b failed: ['a']. Not executing.")

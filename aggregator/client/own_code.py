@@ -40,15 +40,14 @@ def name_own_code(names: tuple[str, ...]) -> None:
         _is_installed_own.cache_clear()
 
 
+@functools.cache  # A loop may call `watch()` again and again.
 def add_calling_file(file: str) -> None:
     """Count the package and the distribution of this file as the program's own from now on."""
-    if file in calling_files:
-        return
     if not split_installed(file)[0]:
         with contextlib.suppress(OSError):
             _find_target(file)
     root, path = split_installed(file)
-    if root and not path.startswith("aggregator/"):
+    if root:
         calling_files.add(file)
         _calling_packages.add(_find_package(root, path))
         _list_own_files.cache_clear()

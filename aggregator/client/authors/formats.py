@@ -14,7 +14,7 @@ from __future__ import annotations
 import os
 import sys
 
-from aggregator.client.capture import LOGGERS, STANDARD_LIBRARY, is_library
+from aggregator.client.capture import LOGGERS, STANDARD_LIBRARY, is_library, name_package
 from aggregator.client.own_code import add_calling_file, split_installed
 
 TYPE_CHECKING = False
@@ -43,9 +43,10 @@ def note_installer(function: object) -> None:
     """Count the package that calls `function`, which is `install` or `watch`, as the program's own.
 
     A dependency may call `install` as a callback, as a pool calls its initializer. Then its code lacks that name.
+    Our own calls, as in the plugin for pytest, say nothing about the program.
     """
     caller = sys._getframe(1).f_back  # pyright: ignore[reportPrivateUsage]
-    if caller is not None and _names_function(caller, function):
+    if caller is not None and name_package(caller) != "aggregator" and _names_function(caller, function):
         add_calling_file(caller.f_code.co_filename)
     _authors.clear()  # The setting `own_code` may have changed, too.
 

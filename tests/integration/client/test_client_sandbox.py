@@ -40,7 +40,7 @@ import threading
 from aggregator.client import hooks
 from aggregator.client.logged import errors, loggers
 def count_drops(): print(aggregator.statistics()["dropped"].get("hook failed", 0))
-errors.find_caller = None
+errors.find_place = None
 log.error("no parcel"); count_drops()
 loggers.find_author_frame = None
 log.warning("the belt is slow"); count_drops()

@@ -14,7 +14,7 @@ from aggregator.records.record import ExceptionInfo, Frame, Link, bare_name
 from aggregator.signature.frames import APP, place_of
 
 _RAISE = re.compile(r"raise[ (]++([\w.]{1,300}+)")
-_CLASS = re.compile(r"_?[A-Z]++[a-z]")
+_CLASS = re.compile(r"\A_?[A-Z]++[a-z]")
 _CRASHES = ("AttributeError", "IndexError", "KeyError", "NameError", "TypeError", "UnboundLocalError")
 _BAD_INPUT = ("DecodeError", "ParseError", "ParserError", "ScannerError", "ValidationError")
 

@@ -28,7 +28,8 @@ _FIELDS = {
 _AFTER_FIELD = re.compile(r"[!,].*|:[^\]'\"]*\Z")
 _WORD = re.compile(r"[A-Z]?[a-z]++")
 _ACCESS = re.compile(r"[.\[]|->")
-_CODE = re.compile(r"(?!(?:\D*+\d){9})-?\w[\w.:/\-]{0,63}+")  # With nine digits, it is an id.
+_CODE = re.compile(r"-?\w[\w.:/\-]{0,63}+")
+_CODE_DIGITS = 8  # A text with more digits is an id.
 
 _TOKEN = re.compile(
     r"""(?P<quote>['"])(?P<text>(?>(?:\\.|(?!(?P=quote))[^\\])*))(?P=quote)|[()\[\]{}]"""
@@ -50,7 +51,7 @@ def read_field(expression: str) -> str:
 
 
 def is_code(value: str) -> bool:
-    return _CODE.fullmatch(value) is not None
+    return bool(_CODE.fullmatch(value)) and sum(map(str.isdigit, value)) <= _CODE_DIGITS
 
 
 def lift_sentence(message: str) -> str:

@@ -32,7 +32,7 @@ _CODE = re.compile(r"-?\w[\w.:/\-]{0,63}+")
 _CODE_DIGITS = 8  # A text with more digits is an id.
 
 _TOKEN = re.compile(
-    r"""(?P<quote>['"])(?P<text>(?>(?:\\.|(?!(?P=quote))[^\\])*))(?P=quote)|[()\[\]{}]"""
+    r"""(?<!\\)(?P<quote>['"])(?P<text>(?>(?:\\.|(?!(?P=quote))[^\\])*))(?P=quote)|[()\[\]{}]"""
 )
 # Words that all begin with a capital letter are a name, unless one of them says that something is wrong.
 _SENTENCE = re.compile(

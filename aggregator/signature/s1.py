@@ -61,6 +61,7 @@ from aggregator.signature.wrappers import (
 VERSION = "s1"
 CI_FINGERPRINT = "github-actions"  # its first part
 FAULT_FINGERPRINT = "machine-fault"  # The kind of fault and a hash of the machine's name follow.
+_DAGSTER_FINGERPRINT = ["{{ default }}", "dagster"]  # The library adds the step that has failed.
 FRAMES_AT_ONCE = 32
 NAME_BYTES = 16
 RELATED_KEY_BYTES = 8
@@ -191,23 +192,22 @@ def _choose_title(record: ErrorRecord, described: Description) -> tuple[str, str
     place = described.place
     if limit := find_time_limit(record):
         where = name_place(place.shown_module, place.function)
-        return make_title(
-            record.exceptions[limit[0]].type, redact_for_title(word_title(record, place)), where
-        ), where
+        message = redact_for_title(word_title(record, place))
+        return make_title(record.exceptions[limit[0]].type, message, where), where
     index = find_telling(record, name_place(place.shown_module, place.function))
     kind = record.exceptions[index].type if index else record.type_name
     # A context may give the title its words, but it does not say where the error is.
     is_cause = index and index not in find_chain(record.exceptions).contexts
     if is_cause and (path := locate(record, find_chain(record.exceptions, index))[1]):
         place = path[-1] if path[-1].rank >= place.rank else place
-    message, where = (
-        without_values(record, index, "…", keeps_code=True),
-        name_place(place.shown_module, place.function),
-    )
+    message = without_values(record, index, "…", keeps_code=True)
+    where = name_place(place.shown_module, place.function)
     if broken := _find_broken_file(kind, message):
         message, where = message[: broken.start()], name_file(broken[1])
     elif record.exceptions and (frame := _find_bare_panic(record.exceptions[index])):
         where = name_file(f"{frame.file}:{frame.line}")
+    elif record.fingerprint[:2] == _DAGSTER_FINGERPRINT:
+        where = name_place("step", record.fingerprint[-1])
     codes = dict(reversed(described.lines))  # The outermost exception wins.
     title = make_title(
         kind, redact_for_title(message), where, codes.get("status", ""), codes.get("code", "")

@@ -212,7 +212,7 @@ class LoggedErrors:
         }
         if exception is None and (failure := find_step_failure(call.extra)):
             exception, step = failure
-            options["fingerprint"] = ("{{ default }}", step)
+            options["fingerprint"] = ("{{ default }}", "dagster", step)
         if options["logged_format"] is not None and self._is_follow_up(call.text, exception, caller):
             return
         if exception is None and told is not None and is_hidden_next(told):

@@ -170,9 +170,9 @@ def test_own_failures_of_dagster_are_told_apart_by_their_exception_and_step(tmp_
     (root / "mill.py").write_text(MILL)
     (root / "mailer.py").write_text(MAILER)
     steps = {
-        "mill.load, 'read[berlin]'": [("JSONDecodeError", ["{{ default }}", "read"])],
-        "mill.load, 'store', raises=True": [("JSONDecodeError", ["{{ default }}", "store"])],
-        "mill.generate, 'read'": [("ZeroDivisionError", ["{{ default }}", "read"])],
+        "mill.load, 'read[berlin]'": [("JSONDecodeError", ["{{ default }}", "dagster", "read"])],
+        "mill.load, 'store', raises=True": [("JSONDecodeError", ["{{ default }}", "dagster", "store"])],
+        "mill.generate, 'read'": [("ZeroDivisionError", ["{{ default }}", "dagster", "read"])],
         "weigh, 'read'": [("KeyError", None)],
     }
     head = f"sys.path.append({str(root)!r})\nimport mill\n"

@@ -84,3 +84,11 @@ def test_wrapped_time_limit_is_the_same_error_but_a_crash_of_its_handler_is_not(
     raised = ExceptionInfo("Failed", frames=[*CELERY[1], own("export", source)])
     wrapped = ErrorRecord(message="too slow", messages=[""], exceptions=[raised, caught])
     assert (sign(wrapped).name == sign(reach_limit(CELERY, own("export"))).name) is is_same
+
+
+def test_title_of_a_failure_of_dagster_names_the_step():
+    raised = ExceptionInfo("TypeError", frames=[of_library("dagster._core.storage", "dump_to_path")])
+    record = ErrorRecord(
+        message="no pickle", exceptions=[raised], fingerprint=["{{ default }}", "dagster", "load"]
+    )
+    assert sign(record).title == "TypeError: no pickle in step.load"

@@ -28,7 +28,7 @@ _QUOTED_CODE = re.compile(
     r"|TypeError: Cannot destructure property '\w++' of '[^'\n]++'"
     r"|Error: Cannot find module '[^'\n]++'"
 )
-_CONSTANT = re.compile(r"[A-Za-z]++(?:_[A-Za-z]++)++")
+_CONSTANT = re.compile(r"[a-z]++|[A-Za-z]++_[A-Za-z_]++")
 _SUBSCRIPT = re.compile(r"""\[(['"])\w++\1\]""")  # Its closing quote would seem to begin a string.
 _ESCAPE = re.compile(r'\\[nt"]')  # JSON and `repr` put a whole stack trace on one line.
 _UNESCAPED = {r"\n": "\n", r"\t": "\t", r"\"": '"'}
@@ -57,7 +57,7 @@ def _name_subjects(record: ErrorRecord) -> Iterator[str]:
         message = record.message_of(index)
         if quoted := _QUOTED_CODE.match(f"{kind.rpartition('.')[2]}: {message}"):
             yield quoted[0]
-        # A code such as `insufficient_funds` is a constant of the server. A single word or a number may be a value.
+        # A code such as `insufficient_funds` is a constant of the server. A name or a long number may be a value.
         if frames and _CONSTANT.fullmatch(code := find_code(message, frames[-1].source)):
             yield code
         yield from (

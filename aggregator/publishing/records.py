@@ -20,6 +20,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.redact.gaps import OMITTED, list_words
 from aggregator.signature.s1 import is_fault
+from aggregator.signature.templates import has_unquoted_reason
 from aggregator.signature.wrappers import with_worker_frames
 
 LOG_LINES = 100  # the last ones
@@ -139,7 +140,9 @@ class Publisher:
         """Reduce a text that was made from the message of this or another occurrence, such as a part of a title."""
         shown = frozenset(list_words(" ".join(self.messages)))
         reducer = Reducer(self._code | shown, frozenset(self._omitted - shown))
-        return reducer.reduce(text, format=choose_format(text, self._formats))
+        # A title drops the quotes of a reason, but it must show no more than the quotation would.
+        allowed = Allowed.TECHNICAL if has_unquoted_reason(self._record) else Allowed.ORDINARY
+        return reducer.reduce(text, allowed, choose_format(text, self._formats))
 
 
 def _keep_last_lines(lines: list[str]) -> list[str]:

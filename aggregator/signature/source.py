@@ -15,6 +15,7 @@ from aggregator.signature.reasons import is_code, read_field
 
 VALUE_WORDS = 4  # more are a sentence
 VALUE_CHARS = 80
+_ITEM_WORDS = 2  # A joined collection with longer items is a list of reasons, such as `name is missing`.
 _JOIN_CHARS = 60  # The words of a joined collection stand for it as one variable of at most this length.
 
 _LITERAL = re.compile(
@@ -91,15 +92,20 @@ def find_code(message: str, source: str) -> str:
     return next((code for gap in gaps if (code := _read_code(gap))), "")
 
 
+def has_quoted_reason(message: str, source: str) -> bool:
+    gaps, _ = _fill_gaps(message, source)
+    return any(map(_is_quoted_reason, gaps))
+
+
 def _read_code(gap: _Gap) -> str:
     code = gap.value.strip(_QUOTES)
-    is_reason = read_field(gap.expression) == "code" and not _EXIT.search(gap.before)
+    is_reason = read_field(gap.expression, gap.before) == "code" and not _EXIT.search(gap.before)
     return code if is_reason and is_code(code) else ""
 
 
 def _is_quoted_reason(gap: _Gap) -> bool:
     is_quoted = len(gap.value) > 2 and gap.value[0] == gap.value[-1] in _QUOTES
-    return is_quoted and read_field(gap.expression) == "message"
+    return is_quoted and read_field(gap.expression, gap.before) == "message"
 
 
 def _fill_gaps(message: str, source: str) -> tuple[list[_Gap], str]:
@@ -140,14 +146,16 @@ def _is_word(gap: _Gap) -> bool:
     names = [name.lower() for name in _NAME_PART.findall(expression.partition("!")[0])] or [""]
     if value[:1] in _OPENINGS or before.endswith(tuple(_QUOTES)) or _is_telling(gap, names):
         return False
-    is_list = "join" in names and " " not in _ITEM_END.sub("", value)
+    is_list = "join" in names and all(
+        len(item.split()) <= _ITEM_WORDS for item in _ITEM_END.split(value)
+    )
     if len(value) > VALUE_CHARS and not is_list:
         return False
     if all(each.stands == each.text for each in find_values(value)):
         words = value.split(", ")[0].split()
         is_phrase = len(words) > 1 and words[-1].islower() and before.endswith((": ", "- ", "("))
         is_sentence = (is_phrase and names[-1] not in _VALUES) or len(words) > VALUE_WORDS
-        return value[0].isalpha() and not is_sentence
+        return value[0].isalpha() and (is_list or not is_sentence)
     return (is_list or len(value.split()) == 1) and _is_masked_in_part(gap)
 
 

@@ -14,7 +14,7 @@ from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, place_of
 from aggregator.signature.message import FROM_MYSQL, READ, make_template
 from aggregator.signature.reasons import lift_sentence
-from aggregator.signature.source import find_code, has_format, replace_words
+from aggregator.signature.source import find_code, has_format, has_quoted_reason, replace_words
 from aggregator.signature.structures import find_words
 from aggregator.signature.validation import has_no_words
 
@@ -88,14 +88,25 @@ def without_values(record: ErrorRecord, index: int, placeholder: str, keeps_code
     redacted = redact_message(message[:READ])
     replaced = replace_words(redacted, source, placeholder, keeps_code)
     if has_arguments and replaced == redacted:
-        replaced = lift_sentence(redacted)
+        replaced = lift_sentence(redacted, frame.source if _is_own(frame, record) else "")
     return message if replaced == redacted else replaced
+
+
+def has_unquoted_reason(record: ErrorRecord) -> bool:
+    """Whether the title may show a sentence that has quotes in its message."""
+    for index in range(len(record.exceptions[:WHOLE_MESSAGES])):
+        message = record.message_of(index)[:READ]
+        if lift_sentence(message) != message or has_quoted_reason(
+            message, _find_own_format(record, index)
+        ):
+            return True
+    return False
 
 
 def _find_own_format(record: ErrorRecord, index: int) -> str:
     """The line that has raised the exception, if it is the program's own and has a format."""
     frame = _last_frame(record, index)
-    if not frame.source or place_of(frame, record).rank != APP or not has_format(frame.source):
+    if not frame.source or not _is_own(frame, record) or not has_format(frame.source):
         return ""
     return normalize("NFC", frame.source)
 
@@ -109,9 +120,11 @@ def _may_have_arguments(record: ErrorRecord, index: int, message: str) -> bool:
     kind = record.exceptions[index].type if record.exceptions else record.type
     if kind == "KeyError" or FROM_MYSQL.match(message):
         return False
-    frame = _last_frame(record, index)
-    is_own = frame is not _NO_FRAME and place_of(frame, record).rank == APP
-    return is_own or not _NAMES_EXCEPTION.search(message[:READ])
+    return _is_own(_last_frame(record, index), record) or not _NAMES_EXCEPTION.search(message[:READ])
+
+
+def _is_own(frame: Frame, record: ErrorRecord) -> bool:
+    return frame is not _NO_FRAME and place_of(frame, record).rank == APP
 
 
 def _last_frame(record: ErrorRecord, index: int) -> Frame:

@@ -18,7 +18,15 @@ NAMES = (
     "#general-2",
     "17",
 )
-COLUMNS = ("price, weight", "weight, price", "colour", "size2, weight", ", ".join(["weight"] * 20))
+COLUMNS = (
+    "price, weight",
+    "weight, price",
+    "colour",
+    "size2, weight",
+    "Unit price, zip code",
+    "zip code",
+    ", ".join(["weight"] * 20),
+)
 CODES = ("wrong_credentials", "too_many", "103", "114", "E1001", "E1002", "auth/user-disabled", "-32601")
 SENTENCES = ("The credentials are wrong", "Too many attempts were made", "Access Denied")
 
@@ -50,6 +58,26 @@ def count(source, text, values, **options):
             )
             for gap in ("code", "zip_code", "coupon.code", "body['zip_code']", "request.json['code']")
         ),
+        *(
+            (f'raise Gone(f"{text.format(f"{{{gap}}}")}")', text, ("spring", "KOWALSKA_vip", "48291"))
+            for gap in ("data['code']", "payload.code", "body['code']", "r['code']")
+            for text in (
+                "login code {} has expired",
+                "unknown voucher: {}",
+                "no product with code {}",
+                "failed to redeem voucher {}",
+            )
+        ),
+        ("raise Gone(f\"failed: {cleaned_data['code']}\")", "failed: {}", ("spring", "103")),
+        ("raise Gone(f\"cannot deliver {data['message']!r}\")", "cannot deliver {!r}", SENTENCES),
+        ("raise NoResults(query, page)", "({!r}, 1)", SENTENCES),
+        (
+            'raise Gone("bad_address", address)',
+            "('bad_address', {!r})",
+            ("Unter den Linden", "Rue de Lille"),
+        ),
+        ('raise Gone(title, "is sold out")', "({!r}, 'is sold out')", ("red wine", "blue cheese")),
+        ("assert is_valid, (text, row)", "({!r}, 7)", SENTENCES),
         ('raise Gone(f"exit code {result.code}")', "exit code {}", ("1", "2")),
         ("raise Gone(f\"failed: {body['code']}\")", "failed: {}", ("4000123456789", "4000123456780")),
         ('raise Gone(f"cannot send {message!r}")', "cannot send {!r}", SENTENCES),
@@ -60,7 +88,7 @@ def count(source, text, values, **options):
             ("red wine", "blue cheese"),
         ),
         ("raise Gone(number, name)", "(17, {!r})", ("Ada Okafor", "Jonas Weber", "ilka")),
-        ("raise Gone(number, text)", "({}, 'it is too late')", ("7", "1054", "10002", "-3")),
+        ("raise Gone(errno, text)", "({}, 'it is too late')", ("7", "1054", "10002", "-3")),
         ("raise Gone(number, body['message'])", "(1, 'order {} is not paid')", ("17", "18")),
     ],
 )
@@ -87,7 +115,29 @@ def test_values_are_one_error(source, text, values):
             "(7, 'Bad Request', {!r}, {{'a': [(1, 2)]}})",
             SENTENCES,
         ),
-        ("raise Gone(facts, text)", "({{'a': 'b c', 'd': 1}}, {!r})", (*SENTENCES, "it isn't here")),
+        ("raise Gone(facts, reason)", "({{'a': 'b c', 'd': 1}}, {!r})", (*SENTENCES, "it isn't here")),
+        ('raise Gone(body["message"], body["errno"])', "({!r}, 103)", SENTENCES),
+        ("raise Gone(body)", "(103, {!r})", SENTENCES),
+        (
+            'raise Gone(f"the {part} is wrong", 7)',
+            "({!r}, 7)",
+            ("the key is wrong", "the lock is wrong"),
+        ),
+        ('throw new Error(`request failed: ${body.code ?? "none"}`);', "request failed: {}", CODES),
+        ('raise Gone(f"the shop sent us {reply.code}")', "the shop sent us {}", CODES),
+        *(
+            (f'raise Gone(f"{text.format("{data.code}")}")', text, CODES)
+            for text in (
+                "cannot charge the card: {}",
+                "cannot charge the card ({})",
+                "the bank has returned {}",
+                "API error {}",
+                "unknown error code {}",
+                "the charge ended with code {}",
+                "the charge was not accepted, code={}",
+                "[{}] no charge",
+            )
+        ),
     ],
 )
 def test_each_reason_is_an_error_with_its_own_title_and_cause(source, text, values):
@@ -98,7 +148,9 @@ def test_each_reason_is_an_error_with_its_own_title_and_cause(source, text, valu
         assert reason in sign(record).title
 
 
-@pytest.mark.parametrize("code", ["wrong_credentials", "insufficient_funds", "103", "E1001"])
+@pytest.mark.parametrize(
+    "code", ["wrong_credentials", "insufficient_funds", "ratelimited", "103", "E1001"]
+)
 def test_title_of_the_issue_shows_the_code(code):
     record = raise_error(
         f"request failed: {code}", "raise ApiError(f\"request failed: {body['code']}\")"
@@ -106,6 +158,24 @@ def test_title_of_the_issue_shows_the_code(code):
     assert (
         publish_title(sign(record).title, record) == f"ApiError: request failed: {code} in client.call"
     )
+
+
+@pytest.mark.parametrize(
+    ("source", "text"),
+    [
+        ("raise Gone(f\"failed: {body['message']!r}\")", "failed: {!r}"),
+        ("raise Gone(*args)", "(7, {!r})"),
+    ],
+)
+def test_title_of_a_similar_error_is_published_like_a_quotation(source, text):
+    sample, other = (
+        raise_error(text.format(each), source)
+        for each in ("The key is wrong", "the wife of Okafor is sick")
+    )
+    assert publish_title(sign(sample).title, sample) == sign(sample).title
+    assert "wife" in sign(other).title
+    for each in (sample, other):
+        assert not {"wife", "sick"} & set(publish_title(sign(other).title, each).split())
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,7 @@ from aggregator.client.marks import (
     take_line,
     take_sentence,
 )
-from aggregator.client.origin import find_origin, find_task_arguments, has_async_job_timed_out
+from aggregator.client.origin import find_origin, find_task_arguments, name_time_limit
 from aggregator.client.own_code import name_own_code
 from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
@@ -165,8 +165,8 @@ class Client:
         may_fold = options.pop("may_fold", "answer" not in options)
         origin, user = find_origin(exception, options["handled"], extra)
         user = user if options.get("user") is None else options["user"]
-        if "task" in origin and not options.get("fingerprint") and has_async_job_timed_out(exception):
-            options["fingerprint"] = ("rq", "JobTimeoutException", origin["task"]["name"])
+        if "task" in origin and not options.get("fingerprint"):
+            options["fingerprint"] = name_time_limit(exception, origin["task"]["name"])
         grouping = _grouping(options, self._deployment)
         if options.get("is_replaceable") and not may_fold:  # It is a held line, not a held exception.
             grouping += (self._worker.choose_slot(),)

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     Map = dict[str, Any]
 
+_TIME_LIMITS = {"SoftTimeLimitExceeded": "celery", "JobTimeoutException": "rq"}
 # An error outside of these costs nothing here.
 WEB = (
     "flask",
@@ -146,15 +147,25 @@ def _find_task(extra: Map) -> Map:
     return {}
 
 
-def has_async_job_timed_out(exception: BaseException) -> bool:
-    """While a coroutine of RQ waits, the stack trace shows only the event loop, so it cannot tell the jobs apart."""
-    if type(exception).__name__ != "JobTimeoutException":
-        return False
-    frames = (frame for frame, _ in walk_tb(exception.__traceback__))
-    return any(
+def name_time_limit(exception: BaseException, task: str) -> tuple[str, ...]:
+    """Return the fingerprint that Sentry's SDK gives to a task's time limit, if the stack trace cannot tell the task.
+
+    A task may inherit its function, or a shared helper may catch the exception. While a coroutine of RQ waits, the
+    stack trace shows only the event loop, so such a job always gets the fingerprint.
+    """
+    kind = type(exception).__name__
+    if kind not in _TIME_LIMITS:
+        return ()
+    frames = [frame for frame, _ in walk_tb(exception.__traceback__)]
+    is_async = any(
         caller.f_code.co_name == "_execute" and callee.f_globals.get("__package__") == "asyncio"
         for caller, callee in pairwise(frames)
     )
+    functions = {task.rpartition(".")[2]}
+    if state := sys.modules.get("celery._state"):  # Celery names the class of a task after its function.
+        functions.add(type(state.get_current_task()).__name__)
+    has_function = any(frame.f_code.co_name in functions for frame in frames)
+    return () if has_function and not is_async else (_TIME_LIMITS[kind], kind, task)
 
 
 def find_task_arguments() -> Map:

@@ -132,3 +132,31 @@ def test_each_rq_job_that_reaches_its_time_limit_is_one_error(tmp_path):
         ("mill.pack", 1),
         ("mill.sift", 2),
     ]
+
+
+@pytest.mark.long
+def test_celery_tasks_that_share_a_function_have_their_own_time_limits(tmp_path):
+    code = """
+        import celery
+        app = celery.Celery("mill")
+        def work():
+            try: raise celery.exceptions.SoftTimeLimitExceeded()
+            except Exception: log.exception("the work has failed")
+        class Base(app.Task):
+            def run(self): raise celery.exceptions.SoftTimeLimitExceeded()
+        @app.task(name="mill.grind")
+        def grind(): work()
+        @app.task(name="mill.sift")
+        def sift(): work()
+        @app.task(name="mill.nightly")
+        def weigh(): raise celery.exceptions.SoftTimeLimitExceeded()
+        inherited = [app.register_task(type(name, (Base,), {"name": f"mill.{name}"})()) for name in ("pack", "ship")]
+        for task in (grind, sift, weigh, *inherited):
+            task.apply()
+    """
+    records = report(tmp_path, code)
+    assert len({sign_fields(**each).name for each in records}) == len(records) == 5
+    tasks = [re.search(r"mill\.(\w+) reached", sign_fields(**each).title) for each in records]
+    assert [each[1] for each in tasks] == ["grind", "sift", "nightly", "pack", "ship"]
+    # The stack trace names this task, so an upgrade can link its error.
+    assert not records[2].get("fingerprint")

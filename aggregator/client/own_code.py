@@ -2,7 +2,7 @@
 
 A package is the program's own if it calls `install()`, if it was installed from a local directory, as by
 `pip install .`, or if the program names it. conda also records a directory for the packages that it has built, so the
-installer must be a known one.
+installer must be a known one. If a team's shared helper makes the call, the packages that require it are own code, too.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 FOLDERS = ("site-packages", "dist-packages")
 INSTALLERS = ("pip", "uv", "poetry")
 LIBRARY = "error_aggregator"  # It is installed from a directory, too.
+_REQUIREMENT = r"(?m)^Requires-Dist: *([\w.\-]++)(?!.*\bextra\b)"
 
 _named: tuple[str, ...] = ()
 calling_files: set[str] = set()  # These installed files have called `install()` or `watch()`.
@@ -105,17 +106,31 @@ def _is_installed_own(file: str) -> bool:
 @functools.lru_cache(maxsize=16)
 def _list_own_files(root: str) -> frozenset[str]:
     """Files count, and not whole directories, because several distributions may share a namespace package."""
-    files: set[str] = set()
     named = set(map(_normalize, _named))
     calling = {path for folder, path in map(split_installed, tuple(calling_files)) if folder == root}
     with SPARES.lend():
-        for metadata in _list_metadata(root):
-            name = _normalize(os.path.basename(metadata).partition("-")[0])
-            is_own = name in named or _is_local(metadata)
-            if name != LIBRARY and (is_own or calling):
-                paths = _list_files(metadata)
-                files.update(paths if is_own or not calling.isdisjoint(paths) else ())
-    return frozenset(files)
+        found = (
+            (_normalize(os.path.basename(each).partition("-")[0]), each) for each in _list_metadata(root)
+        )
+        installed = [(name, metadata) for name, metadata in found if name != LIBRARY]
+        callers = {
+            name
+            for name, metadata in installed
+            if calling and calling.intersection(_list_files(metadata))
+        }
+        return frozenset(
+            path
+            for name, metadata in installed
+            if name in named or name in callers or _is_local(metadata) or _requires(metadata, callers)
+            for path in _list_files(metadata)
+        )
+
+
+def _requires(metadata: str, distributions: set[str]) -> bool:
+    if not distributions:
+        return False
+    required = re.findall(_REQUIREMENT, _read(metadata, "METADATA").partition("\n\n")[0])
+    return not distributions.isdisjoint(map(_normalize, required))
 
 
 def _list_metadata(root: str) -> list[str]:

@@ -71,6 +71,25 @@ def test_program_names_a_package_or_a_distribution(root, name, is_own):
     assert own_code.is_installed_own(file) == is_own
 
 
+@pytest.mark.parametrize(
+    ("requirement", "is_own"),
+    [
+        ("Acme-Platform>=2", True),
+        ("acme-platform; extra == 'acme'", False),
+        ("acme-platform-sdk", False),
+    ],
+)
+def test_package_that_requires_the_calling_helper_is_own_code(root, monkeypatch, requirement, is_own):
+    monkeypatch.setattr(own_code, "calling_files", set())
+    monkeypatch.setattr(own_code, "_calling_packages", set())
+    file = install(root, "billing", "billing/cli.py", origin=None)
+    (root / "billing-1.0.dist-info/METADATA").write_text(
+        f"Name: billing\nRequires-Dist: {requirement}\n"
+    )
+    own_code.add_calling_file(install(root, "acme_platform", "acme_platform/setup.py", origin=None))
+    assert own_code.is_installed_own(file) == is_own
+
+
 @pytest.mark.long
 def test_installed_package_gives_the_error_of_the_checkout(tmp_path):
     def find_name(folder, origin, options="", **variables):

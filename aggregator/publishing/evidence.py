@@ -28,7 +28,7 @@ _QUOTED_CODE = re.compile(
     r"|TypeError: Cannot destructure property '\w++' of '[^'\n]++'"
     r"|Error: Cannot find module '[^'\n]++'"
 )
-_CONSTANT = re.compile(r"[a-z]++|[A-Za-z]++_[A-Za-z_]++")
+_CONSTANT = re.compile(r"\A(?:[a-z]++|[A-Za-z]++_[A-Za-z_]++)")
 _SUBSCRIPT = re.compile(r"""\[(['"])\w++\1\]""")  # Its closing quote would seem to begin a string.
 _ESCAPE = re.compile(r'\\[nt"]')  # JSON and `repr` put a whole stack trace on one line.
 _UNESCAPED = {r"\n": "\n", r"\t": "\t", r"\"": '"'}

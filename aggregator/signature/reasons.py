@@ -37,11 +37,11 @@ _AFTER_REFUSAL = re.compile(
     rf"(?: with)?\W{{0,3}}{_LABEL}"
 )
 # A reason is also appended to a statement, as in `cannot charge the card:`, unless that statement rejects an input.
-_AFTER_STATEMENT = re.compile(rf"(?i)(?:\A|[:,;(\[\-]| with)\W{{0,3}}{_LABEL}")
+_AFTER_STATEMENT = re.compile(rf"(?i)(?:\A(?!\Z)|[:,;(\[\-]| with)\W{{0,3}}{_LABEL}")
 _BAD_INPUT = re.compile(
     r"(?i)\Ano |no such|not found|unknown|invalid|wrong|duplicate|expired|unsupported"
 )
-_WORD = re.compile(r"[A-Z]?[a-z]++")
+_WORD = re.compile(r"[A-Z]?[a-z]++|[A-Z]{1,40}(?![a-z])")
 _ACCESS = re.compile(r"[.\[]|->")
 _CODE = re.compile(r"-?\w[\w.:/\-]{0,63}+")
 _CODE_DIGITS = 8  # A text with more digits is an id.
@@ -54,7 +54,8 @@ _SENTENCE = re.compile(
     r" [a-z]{2}|\A(?:Not|No|Too|Bad|Invalid|Missing) | (?:Not|Denied|Failed|Exceeded|Expired)\b"
 )
 _STATUS_PHRASES = {phrase for _, phrase in PHRASES}  # The HTTP status already tells these errors apart.
-_ARGUMENTS = re.compile(r"(?:raise [\w.]++\(|assert )([^,]*+,.*)")
+_CALL = re.compile(r"\A(?:raise (?P<type>[\w.]++)\(|assert )(?P<arguments>[^,]*+,.*)")
+_SERVERS = frozenset(("api", "http", "rpc", "server", "remote", "gateway"))  # As in `ApiError`.
 _REASON_ARGUMENTS = _ANSWERS | frozenset(
     "code errcode errno status message msg errmsg reason why detail description args".split()  # noqa: SIM905
 )
@@ -106,8 +107,10 @@ def lift_sentence(message: str, source: str = "") -> str:
 
 def _may_be_reason(sentence: str, source: str) -> bool:
     """`raise NoResults(query, page)` shows its arguments, and none of them is a literal sentence or names a reason."""
-    arguments = _ARGUMENTS.match(source)
-    if not arguments or not _REASON_ARGUMENTS.isdisjoint(_list_words(arguments[1])):
+    call = _CALL.match(source)
+    if not call or not _SERVERS.isdisjoint(_list_words(call["type"] or "")):
+        return True
+    if not _REASON_ARGUMENTS.isdisjoint(_list_words(call["arguments"])):
         return True
     first_word = sentence.partition(" ")[0]
     return any(f"{quote}{first_word} " in source for quote in "'\"")

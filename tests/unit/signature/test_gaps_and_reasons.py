@@ -64,12 +64,14 @@ def count(source, text, values, **options):
             for text in (
                 "login code {} has expired",
                 "unknown voucher: {}",
+                "{} has expired",
                 "no product with code {}",
                 "failed to redeem voucher {}",
             )
         ),
         ("raise Gone(f\"failed: {cleaned_data['code']}\")", "failed: {}", ("spring", "103")),
         ("raise Gone(f\"cannot deliver {data['message']!r}\")", "cannot deliver {!r}", SENTENCES),
+        ("raise errors.SearchError(query, page)", "({!r}, 1)", SENTENCES),
         ("raise NoResults(query, page)", "({!r}, 1)", SENTENCES),
         (
             'raise Gone("bad_address", address)',
@@ -117,6 +119,8 @@ def test_values_are_one_error(source, text, values):
         ),
         ("raise Gone(facts, reason)", "({{'a': 'b c', 'd': 1}}, {!r})", (*SENTENCES, "it isn't here")),
         ('raise Gone(body["message"], body["errno"])', "({!r}, 103)", SENTENCES),
+        ("raise APIError(number, text)", "(103, {!r})", SENTENCES),
+        ("raise Gone(number, MESSAGE)", "(103, {!r})", SENTENCES),
         ("raise Gone(body)", "(103, {!r})", SENTENCES),
         (
             'raise Gone(f"the {part} is wrong", 7)',

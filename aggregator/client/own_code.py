@@ -2,7 +2,7 @@
 
 A package is the program's own if it calls `install()`, if it was installed from a local directory, as by
 `pip install .`, or if the program names it. conda also records a directory for the packages that it has built, so the
-installer must be a known one. If a team's shared helper makes the call, the packages that require it are own code, too.
+installer must be a known one. If a shared helper makes the call, its caller and its dependents are own code, too.
 """
 
 from __future__ import annotations

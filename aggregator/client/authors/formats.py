@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import os
 import sys
+from types import FunctionType, ModuleType
 
 from aggregator.client.capture import LOGGERS, STANDARD_LIBRARY, is_library, name_package
 from aggregator.client.own_code import add_calling_file, split_installed
@@ -48,7 +49,36 @@ def note_installer(function: object) -> None:
     caller = sys._getframe(1).f_back  # pyright: ignore[reportPrivateUsage]
     if caller is not None and name_package(caller) != "aggregator" and _names_function(caller, function):
         add_calling_file(caller.f_code.co_filename)
+        if application := _find_application(caller):
+            add_calling_file(application.f_code.co_filename)
     _authors.clear()  # The setting `own_code` may have changed, too.
+
+
+def _find_application(frame: FrameType) -> FrameType | None:
+    """Return the frame that has called this frame's package as a helper library, if there is one.
+
+    An application imports its helper. A framework, such as click or gunicorn, never imports the application by name.
+    """
+    package = name_package(frame)
+    while name_package(frame) == package:
+        if frame.f_back is None:
+            return None
+        frame = frame.f_back
+    for name in frame.f_code.co_names:
+        value = frame.f_globals.get(name)
+        is_module = type(value) is ModuleType
+        # A framework may keep a callback in a global variable, but under a name of its own.
+        is_imported = (
+            issubclass(type(value), (FunctionType, type)) and getattr(value, "__name__", "") == name
+        )
+        module = (
+            getattr(value, "__name__" if is_module else "__module__", "")
+            if is_module or is_imported
+            else ""
+        )
+        if str(module).partition(".")[0] == package:
+            return frame
+    return None
 
 
 def _names_function(caller: FrameType, function: object) -> bool:

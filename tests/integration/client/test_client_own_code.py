@@ -155,6 +155,30 @@ def test_wheel_that_installs_the_library_gives_the_error_of_the_checkout(tmp_pat
     assert find_name("target", "target") == checkout
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("start", "is_own"),
+    [
+        ("import platform_tools\ndef start(hook): platform_tools.set_up()", True),
+        ("from platform_tools import set_up\ndef start(hook): set_up()", True),
+        ("def start(hook): hook()", False),
+        ("def start(hook):\n    global kept\n    kept = hook\n    kept()", False),
+    ],
+)
+def test_caller_of_a_helper_is_own_code_but_a_framework_is_not(tmp_path, root, start, is_own):
+    helper = Path(install(root, "platform_tools", "platform_tools.py", origin=None))
+    helper.write_text(
+        "import aggregator\ndef set_up(): aggregator.install('depot')\ndef run(job): job(None)"
+    )
+    caller = Path(install(root, "depot", "depot.py", origin=None))
+    caller.write_text(f"{caller.read_text()}{start}")
+    program = f"import sys; sys.path.append({str(root)!r}); import depot, platform_tools as tools\n"
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        run(tmp_path, program + "depot.start(tools.set_up); tools.run(depot.print_label)")
+    where = sign(msgspec.convert(node.records[0], ErrorRecord)).where
+    assert where == ("depot.print_label" if is_own else "platform_tools.run")
+
+
 # Cython gives its frames the variables of their module, and the relative path of their source.
 COMPILED = """
 import types

@@ -106,7 +106,7 @@ def lift_sentence(message: str, source: str = "") -> str:
 
 
 def _may_be_reason(sentence: str, source: str) -> bool:
-    """`raise NoResults(query, page)` shows its arguments, and none of them is a literal sentence or names a reason."""
+    """Return False if the line shows the sentence to be a value, as `raise NoResults(query, page)` does."""
     call = _CALL.match(source)
     if not call or not _SERVERS.isdisjoint(_list_words(call["type"] or "")):
         return True

@@ -1,4 +1,4 @@
-"""What the message of one exception adds to the signature: its template, its HTTP status and its code."""
+"""Derives the template, the HTTP status and the code from the message of an exception, for its signature."""
 
 import re
 from functools import lru_cache
@@ -18,7 +18,8 @@ from aggregator.signature.source import find_code, has_format, has_quoted_reason
 from aggregator.signature.structures import find_words
 from aggregator.signature.validation import has_no_words
 
-WHOLE_MESSAGES = 4  # of a chain; less is read of the others, so that a record costs little
+# This many messages of a chain are read in full. The others are shortened, which limits the cost of a record.
+WHOLE_MESSAGES = 4
 
 _KEY = re.compile(r"'.{1,64}'", re.DOTALL)
 # Java adds the value to the packages and classes of the enum. The value may have any characters.

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from types import CodeType, FrameType
     from typing import Any
 
-_MEMBERS = 256  # So many items of a dictionary of messages are searched.
+_MEMBERS = 256  # At most this many items of a dictionary of messages are searched.
 _HAS_STARS = 0x0C  # inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 _VARIABLES = ("LOAD_FAST", "LOAD_DEREF", "LOAD_NAME", "LOAD_GLOBAL")
 

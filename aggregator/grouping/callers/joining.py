@@ -102,7 +102,7 @@ def _join(names: list[str], errors: Mapping[str, Caller], known: Knowledge) -> S
         ranks[root] = _rank(shared, canonical(shared, root))
 
     def order(root: str) -> tuple[_Rank, int, bool, float, str]:
-        """Of two issues that join, the head has the one that stays open.
+        """If two errors have open issues, the error with the older issue becomes the head, and its issue stays open.
 
         Otherwise an error that already has callers stays their head, even if the counts of an older error arrive later.
         """

@@ -15,7 +15,7 @@ from aggregator.state.rules import TITLES, Retitling
 
 
 def record_titles(names: Iterable[str], known: Knowledge) -> Slowly[list[Decision]]:
-    """The missing decisions for those of these errors that a rule matches only under an older name."""
+    """Return the decisions that record former titles, for each error that a rule matches only by such a title."""
     decisions: list[Decision] = []
     for name in names if rules_of(known.shared).titles else ():
         yield

@@ -78,8 +78,8 @@ class PatternService(Naming):
     def on_sample(self, listener: SampleListener) -> None:
         """Call `listener` with the newest sample of each error at the start.
 
-        Afterwards it gets the first sample of each error that another machine has counted, and all samples of the
-        learned patterns and of the errors that have a release or may be mistakes.
+        Afterwards it gets the first sample of each error that another machine has counted. It also gets all samples
+        of learned patterns, and of errors that have a release or may be mistakes.
         """
         self._listeners.append(listener)
 

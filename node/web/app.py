@@ -14,7 +14,7 @@ from starlette.routing import Route
 
 from aggregator.base.text import brief
 from node.api.client import Client, Refused, Unreachable
-from node.web import actions, pages
+from node.web import actions, pages, release_pages
 from node.web.access import Access
 from node.web.agents import Agents, refuse_discovery
 from node.web.render import STATIC, View, link, problem, render
@@ -39,14 +39,14 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 PAGES: dict[str, Page] = {
     "/": pages.errors,
     "/errors/{name}": pages.error,
-    "/releases": pages.releases,
-    "/releases/{name:path}": pages.release,
+    "/releases": release_pages.releases,
+    "/releases/{name:path}": release_pages.release,
     "/patterns": pages.patterns,
     "/machines": pages.machines,
     "/jobs": pages.jobs,
     "/ci": pages.ci,
     "/activity": pages.activity,
-    "/latest-releases": pages.latest_releases,
+    "/latest-releases": release_pages.latest_releases,
     "/health": pages.health,
     "/{other:path}": pages.missing,
 }
@@ -102,7 +102,7 @@ class Site:
                 )
             if not self._role(request):
                 return render(View("locked", {"is_wrong": bool(given)}, 403), request)
-            if page is pages.latest_releases:
+            if page is release_pages.latest_releases:
                 return await self._answer_in_background(request, page)
             return await self._answer(request, lambda node: page(node, request), self._threads)
 

@@ -87,20 +87,30 @@ async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
     )
 
 
-@pytest.mark.parametrize("yarn", ["1.22.22", "4.19.0"])
-async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn):
+@pytest.mark.parametrize(("yarn", "protocol"), [("1.22.22", "file"), ("4.19.0", "portal")])
+async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn, protocol):
+    """Yarn downloads one small package through the node's proxy, and links a Jest that is already installed.
+
+    To download Jest, Yarn 4 would open hundreds of connections, and it fails if the registry drops one of them.
+    """
     manifest = {
         "packageManager": f"yarn@{yarn}",
         "scripts": {"test": "NODE_OPTIONS=--no-warnings jest"},
-        "devDependencies": {"jest": "29.7.0"},
+        "devDependencies": {"jest": f"{protocol}:vendor/node_modules/jest", "is-number": "7.0.0"},
     }
-    files = {"package.json": json.dumps(manifest), "a.test.js": "test('green', () => {})"}
+    files = {
+        "package.json": json.dumps(manifest),
+        "a.test.js": "test('green', () => { require('is-number') })",
+    }
     tools = suggest_check(files | {"yarn.lock": ""}).rpartition("\n")[0]
-    check = f"""{tools}
-        registry=$(npm config get registry); export YARN_NPM_REGISTRY_SERVER="${{registry%/}}"
-        export YARN_ENABLE_IMMUTABLE_INSTALLS=false YARN_NODE_LINKER=node-modules
-        yarn install; yarn test"""
-    checked = await check_fix(plan(check, edit=()), files)
+    with serve_installed({"jest": "29.7.0"}) as (install, variables):
+        check = f"""{tools}
+            (mkdir vendor; cd vendor; {install}; cd node_modules/jest; npm pkg delete dependencies)
+            registry=$(npm config get registry); export YARN_NPM_REGISTRY_SERVER="${{registry%/}}"
+            export YARN_ENABLE_IMMUTABLE_INSTALLS=false YARN_NODE_LINKER=node-modules
+            export NODE_PATH="$PWD/vendor/node_modules"
+            yarn install; yarn test"""
+        checked = await check_fix(plan(check, edit=()), files, **variables)
     assert (checked.cannot_run, checked.tests_run) == ("", 1)
 
 

@@ -11,10 +11,12 @@ import pytest
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
 from tests.fleet import javascript
-from tests.fleet.fleet import PATIENCE
 from tests.fleet.shop import eventually
+from tests.web.browser import browser, printed, visit
 from tests.web.month import NOTABLE, name_of, occurrence_of, outage
-from tests.web.stage import chromium, expect, shop_fleet, web_process
+from tests.web.stage import expect, shop_fleet, web_process
+
+__all__ = ["browser", "printed", "visit"]
 
 pytestmark = pytest.mark.long
 
@@ -26,41 +28,10 @@ def nodes(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def printed(nodes):
-    with web_process(nodes[0]) as printed:
-        yield printed
-
-
-@pytest.fixture(scope="module")
-def browser(printed):
-    with chromium() as browser:
-        yield browser
-
-
-@pytest.fixture(scope="module")
 def packages():
     folder = Path(__file__).parent
     javascript.install(javascript.commands()[1], folder)
     return folder / "node_modules"
-
-
-@pytest.fixture
-def visit(browser, printed):
-    """Opens the page for a new visitor. No script may fail or break the security policy."""
-    faults = []
-
-    def open_page(secret="address", **options):
-        page = browser.new_page(base_url=printed["address"].partition("/?")[0], **options)
-        page.set_default_timeout(1000 * PATIENCE)
-        page.on("pageerror", lambda error: faults.append(error))
-        page.on("console", lambda line: "Security Policy" in line.text and faults.append(line.text))
-        page.goto(printed.get(secret, "/"))
-        return page
-
-    yield open_page
-    for context in browser.contexts:
-        context.close()
-    assert not faults
 
 
 def state_on(node, place):

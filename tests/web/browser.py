@@ -1,0 +1,41 @@
+"""Fixtures that open the page of a node in a real Chromium.
+
+A test module imports all three, names them in its `__all__`, and defines the module-scoped fixture `nodes`.
+The page belongs to the first of these nodes.
+"""
+
+import pytest
+
+from tests.fleet.fleet import PATIENCE
+from tests.web.stage import chromium, web_process
+
+
+@pytest.fixture(scope="module")
+def printed(nodes):
+    with web_process(nodes[0]) as printed:
+        yield printed
+
+
+@pytest.fixture(scope="module")
+def browser(printed):
+    with chromium() as browser:
+        yield browser
+
+
+@pytest.fixture
+def visit(browser, printed):
+    """Opens the page for a new visitor. No script may fail or break the security policy."""
+    faults = []
+
+    def open_page(secret="address", **options):
+        page = browser.new_page(base_url=printed["address"].partition("/?")[0], **options)
+        page.set_default_timeout(1000 * PATIENCE)
+        page.on("pageerror", lambda error: faults.append(error))
+        page.on("console", lambda line: "Security Policy" in line.text and faults.append(line.text))
+        page.goto(printed.get(secret, "/"))
+        return page
+
+    yield open_page
+    for context in browser.contexts:
+        context.close()
+    assert not faults

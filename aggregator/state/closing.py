@@ -21,6 +21,8 @@ class Closing(msgspec.Struct, frozen=True, omit_defaults=True):
     by: str = ""  # login
     stale: bool = False  # it had the label of a stale bot
     order: int = 0  # the `at` of the `Resolution` that it carries out
+    # It was closed only for a merge that has ended, and nobody has resolved the merged error. So it reopens at once.
+    is_undone: bool = False
 
     @property
     def is_by_merge(self) -> bool:

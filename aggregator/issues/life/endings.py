@@ -66,6 +66,8 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
     evidence = end_unchanged(ending, evidence)
     (closing, order), at, last, spans = ending, ending.at, evidence.last, evidence.spans
     back = Progress("returned", Reason.REOPENING, at)
+    if closing and closing.is_undone and not order:
+        return back
     if not promises_end(ending, evidence):
         return back if order or is_after(last, at) else Progress("resolved", Reason.CLOSED_QUIET, at)
     # Occurrences from before the closing may arrive after its releases were recorded.

@@ -256,16 +256,22 @@ def all_totals(
     return [each for each in ((yield from recent), (yield from earlier)) if each]
 
 
+def find_issue_owners(shared: SharedState, group: str, repository: str) -> dict[int, str]:
+    """The present issues of all groups that are one bug with `group`, each with the group for which it was created."""
+    owners: dict[int, str] = {}
+    for each in joined(shared, group):
+        fact = shared.fact(FactKey(repository, each, generation_of(shared, each, repository)))
+        if fact and fact.state is IssueState.FILED:
+            owners[fact.number] = each
+    return owners
+
+
 def filed_number(group: str, repository: str, shared: SharedState) -> int:
     """The issue that stands for a canonical group and all that are joined with it; 0 if none is filed.
 
     It is the lowest number, except for issues that a person has closed as a duplicate of another one among them.
     """
-    groups: dict[int, str] = {}  # by number
-    for each in joined(shared, group):
-        fact = shared.fact(FactKey(repository, each, generation_of(shared, each, repository)))
-        if fact and fact.state is IssueState.FILED:
-            groups[fact.number] = each
+    groups = find_issue_owners(shared, group, repository)
     if len(groups) < 2:
         return min(groups, default=0)
     marks = filter(None, (shared.read(kinds.DUPLICATE, each, repository) for each in groups.values()))

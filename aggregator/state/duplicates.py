@@ -27,3 +27,5 @@ class DuplicateMark(msgspec.Struct, frozen=True, omit_defaults=True):
     mute: dict[str, Any] | None = None
     # These issues had been merged into the duplicate, so they are closed and cannot stand for the bug either.
     followers: tuple[int, ...] = ()
+    # A mute with a higher version was decided after the merge. Releases up to 0.34.0 did not store the version.
+    mute_version: int | None = None

@@ -65,7 +65,8 @@ class Kind(NamedTuple):
 class Mute(TypedDict):
     """`lookups.is_muted` lists the conditions. With any other one, the group stays muted.
 
-    The mute of a caller may also have the key `callers.MUTED_WITH`.
+    The mute of a caller may also have the key `callers.MUTED_WITH`. An inherited mute has a further key, which
+    `aggregator.issues.triage.mutes` explains.
     """
 
     until: str

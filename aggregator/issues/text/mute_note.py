@@ -10,7 +10,8 @@ from typing import Any
 from aggregator.base.text import dated_time, plural, truncate, word
 from aggregator.issues.text.issue_status import BODY_CHARS
 from aggregator.issues.text.release_text import describe_release
-from aggregator.issues.triage.orders import REASON_BYTES, end_of, reason_of
+from aggregator.issues.triage.mutes import end_of
+from aggregator.issues.triage.orders import REASON_BYTES, reason_of
 from aggregator.redact import redact_public
 
 _HIDDEN = re.compile(r"<!-- error-aggregator-mute ([0-9a-f]{8}) -->")

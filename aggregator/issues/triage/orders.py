@@ -1,18 +1,18 @@
-"""The decisions that mute and merge errors. The command line and the commands in comments make the same ones."""
+"""The decisions of operators. The command line and the commands in comments make the same ones."""
 
 import math
 import re
-from collections.abc import Iterable, Sequence
-from typing import Any, cast
+from collections.abc import Sequence
+from typing import Any
 
 from msgspec.structs import replace
 
 from aggregator.base.text import truncate
 from aggregator.base.times import describe_duration
-from aggregator.counts.tally import MAX_TIME
+from aggregator.issues.triage.mutes import choose_longest, end_of, pass_on_mute, read_mute_terms
+from aggregator.knowledge.totals import find_issue_owners
 from aggregator.redact import redact_public
-from aggregator.state import Decision, SharedState, canonical, joined, kinds
-from aggregator.state.callers import MUTED_WITH
+from aggregator.state import Decision, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import Mute
 from aggregator.state.lookups import find_head, is_merged_by_person
@@ -28,15 +28,6 @@ _ISSUE = re.compile(
 
 def mute_until(moment: float) -> Mute:
     return {**FOREVER, "ends": math.ceil(moment)}
-
-
-def end_of(mute: Any) -> int:
-    """When a mute ends, in Unix seconds; 0: not at a time."""
-    match mute:
-        case {"ends": int(ends)} if 0 < ends < MAX_TIME:
-            return ends
-        case _:
-            return 0
 
 
 def with_reason(mute: Mute, reason: str) -> Mute:
@@ -65,45 +56,23 @@ def describe_end(mute: Any, now: float) -> str:
             return ""
 
 
-def _is_endless(mute: Any) -> bool:
-    return mute["until"] == "forever" and not end_of(mute)
-
-
 def expired_mutes(shared: SharedState, now: float) -> list[Decision]:
     """The withdrawals of mutes whose time is over. They keep their version, so they outrank no later order."""
     mutes = shared.decisions(kinds.MUTE.name)
     return [replace(each, value=None) for each in mutes if 0 < end_of(each.value) <= now]
 
 
-def mute_groups(shared: SharedState, groups: Iterable[str], mute: Mute | None) -> list[Change]:
-    """None unmutes. Each merged group gets the order, so that it survives a split."""
-    return mute_names(shared, {each for group in groups for each in joined(shared, group)}, mute)
-
-
-def mute_names(shared: SharedState, names: Iterable[str], mute: Mute | None) -> list[Change]:
-    """`mute_groups` for exactly these groups, without those that are merged with them."""
-    return [kinds.MUTE.change(each, value=_with_head(shared, each, mute)) for each in sorted(names)]
-
-
-def _with_head(shared: SharedState, group: str, mute: Mute | None) -> Mute | None:
-    """A caller whose mute does not name its head was muted alone, before the join was known."""
-    head = find_head(shared, group)
-    return cast("Mute", {**mute, MUTED_WITH: head}) if mute and head else mute
-
-
 def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
-    """Empty if they are merged already. If one is muted, all are; a mute without an end wins, else the longest."""
+    """Empty if they are merged already. If one is muted, all are muted until the merge ends."""
     first, whole = groups[0], joined(shared, groups[0])
     changes: list[Change] = []
     for other in groups[1:]:
         if other not in whole or _is_only_joined(shared, first, other):
             whole |= joined(shared, other)
             changes.append(kinds.MERGE.change(first, other, value=True))
-    mutes = [mute for each in groups if (mute := shared.read(kinds.MUTE, canonical(shared, each)))]
-    if changes and mutes:
-        changes += mute_groups(
-            shared, whole, max(mutes, key=lambda each: (_is_endless(each), end_of(each)))
-        )
+    mute = choose_longest(read_mute_terms(shared, canonical(shared, each)) for each in groups)
+    if changes and mute:
+        changes += pass_on_mute(shared, whole, mute)
     return changes and changes + _end_resolutions(shared, {canonical(shared, each) for each in groups})
 
 
@@ -123,6 +92,22 @@ def _end_resolutions(shared: SharedState, merging: set[str]) -> list[Change]:
         if has_issue or unfiled != merging
         else []
     )
+
+
+def request_issue(shared: SharedState, group: str, repository: str) -> list[Change]:
+    """Make a canonical group due however rare it is. The list is empty if its issue was already requested.
+
+    Any other name without an issue keeps its generation, so that it needs its own threshold after a split.
+    """
+    filed, changes = set(find_issue_owners(shared, group, repository).values()), list[Change]()
+    for name in sorted(joined(shared, group)):
+        generation = generation_of(shared, name, repository)
+        is_suppressed = bool(shared.read(kinds.SUPPRESS, name, repository))
+        if is_suppressed:
+            changes.append(kinds.SUPPRESS.change(name, repository, value=None))
+        if name in filed or (name == group and (is_suppressed or not generation)):
+            changes.append(kinds.GENERATION.change(name, repository, value=generation + 1))
+    return changes
 
 
 def read_issue_name(text: str) -> tuple[str, int] | None:

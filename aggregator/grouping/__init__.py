@@ -5,3 +5,8 @@ the callers of one faulty function. `probes` finds the values of a record that d
 
 `aggregator.state` has the stored form of each decision. Outages and holds are temporary, so they are in `issues`.
 """
+
+from typing import Literal
+
+# These are the kinds of grouping that `split` can undo. `patterns.splitting` explains them.
+Grouping = Literal["pattern", "merge", "caller", "callers", "link"]

@@ -14,8 +14,9 @@ from starlette.routing import Route
 
 from aggregator.base.text import brief
 from node.api.client import Client, Refused, Unreachable
-from node.web import actions, pages, release_pages
+from node.web import pages, release_pages
 from node.web.access import Access
+from node.web.actions import Actions
 from node.web.agents import Agents, refuse_discovery
 from node.web.render import STATIC, View, link, problem, render
 
@@ -71,7 +72,7 @@ def web_application(node: Client, access: Access, agents: Agents | None = None) 
 
 class Site:
     def __init__(self, node: Client, access: Access) -> None:
-        self._node, self._access = node, access
+        self._node, self._access, self._actions = node, access, Actions()
         self._threads = trio.CapacityLimiter(THREADS)
         self._background_thread = trio.CapacityLimiter(1)
 
@@ -119,7 +120,9 @@ class Site:
             return render(
                 problem(403, "This form is not valid", "Reload the page and try again."), request
             )
-        return await self._answer(request, lambda node: actions.decide(node, form), self._threads)
+        return await self._answer(
+            request, lambda node: self._actions.carry_out(node, form), self._threads
+        )
 
     def _role(self, request: Request) -> str | None:
         return self._access.role_of(request.cookies.get(self._access.cookie, ""))
@@ -163,7 +166,11 @@ class Site:
                 made = problem(400, "This address has a wrong filter", brief(error))
             role = self._role(request)
             token = self._access.secret("form") if role == "write" else ""
-            return render(made, request, role, token, node.note) if isinstance(made, View) else made
+            if not isinstance(made, View):
+                return made
+            return render(
+                made, request, role, token, node.note, self._actions.find_notice(request.query_params)
+            )
 
         return await trio.to_thread.run_sync(answer, limiter=threads, abandon_on_cancel=True)
 

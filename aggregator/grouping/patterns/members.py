@@ -1,4 +1,4 @@
-"""The decisions that join errors to a pattern, and that take them out again.
+"""The decisions that join errors to a pattern, and that correct such joins. `splitting` takes errors out again.
 
 A member is an error with counts under its own name: from before the pattern, or from a node that did not know it.
 """
@@ -11,13 +11,12 @@ from msgspec.structs import replace
 
 from aggregator.base.steps import Slowly
 from aggregator.grouping.patterns.book import PatternBook, rank
-from aggregator.grouping.patterns.splitting import choose_merges, is_link
+from aggregator.grouping.patterns.splitting import is_link
 from aggregator.grouping.patterns.statement import Statement
 from aggregator.schedules.entries import read_job
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person
-from aggregator.state.declaration import Change
-from aggregator.state.lookups import joined_patterns, list_copies, list_merges, patterns_of, rules_of
+from aggregator.state.lookups import joined_patterns, list_copies, patterns_of, rules_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
 
 MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves
@@ -141,19 +140,3 @@ def _find_declined(shared: SharedState) -> set[str]:
         for group, repository in shared.subjects(kinds.SUPPRESS)
         if not shared.find(kinds.SUPPRESS, canonical(shared, group), repository)
     }
-
-
-def split_groups(shared: SharedState, group: str, other: str = "") -> list[Change]:
-    """Withdraw the merge of two groups, or separate one group from the others. That ends it, if it is a pattern."""
-    ending = list_copies(shared, group) if is_pattern(group) and not other else []
-    if other:
-        merges = [each for each in list_merges(shared, group) if other in each.names]
-    elif ending:
-        merges = [each for name in ending for each in list_merges(shared, name)]
-    else:
-        merges = choose_merges(shared, group)
-    changes: list[Change] = sorted({(each.kind, each.subject, None) for each in merges if each.value})
-    for name in ending:
-        if (pattern := patterns_of(shared).get(name)) and not pattern.split:
-            changes.append(kinds.PATTERN.change(name, value=replace(pattern, split=True)))
-    return changes

@@ -5,6 +5,7 @@ from typing import Annotated, Any
 import msgspec
 
 from aggregator.base import limits
+from aggregator.grouping import Grouping
 from node.api.schemas.errors import IssueRef
 from node.api.schemas.patterns import PatternRow
 from node.upgrade.fields import OldRuled
@@ -18,6 +19,8 @@ class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
     action: str
     subject: str
     other: str = ""  # merge, split
+    # split: the node undoes only this kind of grouping, and refuses if it no longer connects the two errors
+    grouping: Grouping | None = None
     further: list[str] = []  # mute, unmute, forget, merge, resolve, unresolve: more errors
     until: str = "forever"  # mute: forever, time, rate, release, environment
     seconds: Annotated[float, msgspec.Meta(ge=0, le=366 * 86_400)] = 0.0  # mute for this time
@@ -39,3 +42,6 @@ class Ruled(OldRuled, msgspec.Struct, frozen=True):
     issues: list[IssueRef] = []  # resolve, unresolve: those that the filer will close or reopen
     notes: list[str] = []
     warnings: list[str] = []  # why the fleet does not follow it yet
+    errors: list[
+        str
+    ] = []  # mute, unmute, forget, merge, resolve, unresolve: the errors that it has changed

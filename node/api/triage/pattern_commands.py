@@ -1,28 +1,20 @@
-"""`merge --like`, and `split`, which undoes any merge."""
+"""The command `merge --like`."""
 
-from aggregator.grouping.patterns.members import split_groups
 from aggregator.grouping.patterns.words import BadPattern
-from aggregator.grouping.renames.ending import unmute_split_errors
 from aggregator.issues.patterns.pattern_plan import Plan
-from aggregator.issues.triage.duplicate_merges import restore_mutes
-from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
-from aggregator.knowledge.totals import filed_number
+from aggregator.issues.triage.mutes import choose_longest, read_mute_terms
 from aggregator.state import SharedState, canonical, generation_of, joined, kinds
-from aggregator.state.lookups import find_head, has_callers, pattern_of, patterns_of
-from node.api.errors.index import ErrorIndex
 from node.api.refusals import BadRequestError
-from node.api.schemas.decisions import Ruled
 from node.api.schemas.patterns import Match, PatternMerge, PatternRequest
 from node.api.services import Services
 from node.api.triage.deeds import local_deed
 from node.api.triage.pattern_list import PatternList
-from node.api.words.callers import explain_split
 
 
 class PatternCommands:
     def __init__(self, services: Services) -> None:
         self._services, self._state = services, services.known.shared
-        self._errors, self._list = ErrorIndex(services), PatternList(services)
+        self._list = PatternList(services)
 
     async def merge_like(self, request: PatternRequest, user: str = "") -> PatternMerge:
         """Raises `BadRequestError` and `StoreError`."""
@@ -52,61 +44,18 @@ class PatternCommands:
         wholes = {canonical(state, each) for each in (name, *(match.group for match in matches))}
         issues = _find_issues(state, wholes)
         oldest = {f"{place}#{min(found)}": found[min(found)] for place, found in sorted(issues.items())}
-        mutes = (value for kind, _, value in plan.changes if kind == kinds.MUTE.name)
+        mute = choose_longest(read_mute_terms(state, each) for each in wholes)
         return PatternMerge(
             pattern=self._list.describe(plan.pattern),
             dry_run=dry_run,
             changed=bool(plan.changes),
             matches=sorted(matches, key=lambda each: (-each.total, each.title)),
             left=plan.left,
-            mute=next(mutes, state.value(kinds.MUTE.name, canonical(state, name))),
+            mute=mute and dict(mute),
             issues=list(oldest),
             declined=[issue for issue, is_declined in oldest.items() if is_declined],
             duplicates=sum(len(found) - 1 for found in issues.values()),
         )
-
-    async def split(self, subject: str, other: str, user: str = "") -> Ruled:
-        """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
-        state = self._state
-        group, second = self._errors.find(subject), other and self._errors.find(other)
-        if not (second and split_groups(state, group, second)):
-            group, second = self._find_row(subject), other and self._find_row(other)
-        if group == second:
-            raise BadRequestError(f"{subject} and {other} name the same error: give only one")
-        changes, pattern = split_groups(state, group, second), pattern_of(state, group)
-        if not changes and not second and pattern:
-            raise BadRequestError(f"the pattern {group} is already split; its counts keep that name")
-        if not changes:
-            raise BadRequestError(f"{group} was not merged with {second or 'any other error'}")
-        merges = [about.split(" ") for kind, about, _ in changes if kind == kinds.MERGE.name]
-        joins = sum(find_head(state, a) == b or find_head(state, b) == a for a, b in merges)
-        changes += unmute_split_errors(state, changes) + restore_mutes(state, changes)
-        if second and pattern and group == pattern.name:
-            group = second  # the answer names the error that leaves
-        deed, groups = (
-            local_deed(self._services, "split", user),
-            [group, second or canonical(state, group)],
-        )
-        await self._services.state.decide_for_operator("split", group, changes, deed=deed, groups=groups)
-        if any(kind == kinds.PATTERN.name for kind, _, _ in changes):
-            pattern = patterns_of(state)[group]
-        decisions = [f"{kind} {about}" for kind, about, _ in changes]
-        has_joins = any(has_callers(state, name) for names in merges for name in names)
-        notes = explain_split(joins, has_joins=has_joins)
-        return Ruled(
-            "split", group, None, decisions, pattern and self._list.describe(pattern), notes=notes
-        )
-
-    def _find_row(self, name: str) -> str:
-        """The issue of a pattern stands for the pattern, also if it was created for one of its members."""
-        group, issue = self._errors.find(name), read_issue_name(name)
-        pattern = pattern_of(self._state, group)
-        if not issue or not pattern or pattern.split:
-            return group
-        numbers = {
-            filed_number(group, each, self._state) for each in groups_of_issue(self._state, *issue)
-        }
-        return pattern.name if issue[1] in numbers else group
 
 
 def _find_issues(shared: SharedState, wholes: set[str]) -> dict[str, dict[int, bool]]:

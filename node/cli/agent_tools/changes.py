@@ -13,7 +13,7 @@ from node.api.schemas.decisions import DecisionRequest, Ruled
 from node.api.schemas.errors import Detail
 from node.cli.agent_tools.releases import has_recently_failed_in_newest_release
 from node.cli.command import Cli
-from node.cli.triage.resolve import resolved_text
+from node.cli.triage.decisions import write_answer
 
 _USER = "a coding agent"
 _MUTE_HOURS = 168
@@ -42,7 +42,7 @@ class Changes:
                     "review_release. If the fleet cannot see the deploy, try again after an hour without the error."
                 )
             ruled = self._decide(DecisionRequest(action="resolve", subject=detail.group))
-        return resolved_text(ruled, has_several=False)
+        return write_answer(ruled)
 
     def mute(self, name: str, hours: int) -> str:
         if not 1 <= hours <= _MUTE_HOURS:

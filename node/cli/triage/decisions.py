@@ -1,29 +1,14 @@
-"""The verbs that decide something about an error: mute, unmute, forget and refile."""
+"""The verbs that decide something about an error: mute, unmute, forget, refile and resolve."""
 
 import time
 from collections.abc import Sequence
 
 from aggregator.base.times import BadTimeError, seconds_until
-from node.api.schemas.decisions import DecisionRequest
-from node.api.words.answers import NAME, mute_text
+from node.api.schemas.decisions import DecisionRequest, Ruled
+from node.api.words.answers import safe
+from node.api.words.decisions import describe_decision
 from node.cli.command import Answer, Cli, Usage
-
-EFFECTS = {
-    "mute": "{0} is muted{until} and gets no issue. To undo this: aggregator unmute {0}",
-    "unmute": "{0} may get an issue again.",
-    "forget": "{0} must reach its threshold again to get an issue.",
-    "refile": "{0} will get a new issue soon.",
-    "merge": "The two errors are now merged. To undo this: aggregator split {0}",
-    "split": "{0} is a separate error again.",
-    "approve": "The node will propose the fix as soon as its limits allow it.",
-    "reset": "The node will look for fixes again.",
-}
-EFFECTS_ON_MANY = {
-    "mute": "{count} errors are muted{until}. To undo this: aggregator unmute",
-    "unmute": "{count} errors may get an issue again.",
-    "forget": "{count} errors must reach their threshold again to get an issue.",
-    "merge": "The errors are now merged. To undo this: aggregator split {0}",
-}
+from node.cli.tables import wrap
 
 
 def decide(
@@ -37,7 +22,7 @@ def decide(
     duration: str | None = None,
     further: Sequence[str] = (),
 ) -> Answer:
-    """Runs each verb of `EFFECTS`."""
+    """`action` is the name of the verb."""
     ends = {"rate": until_rate, "release": until_release, "environment": until_environment}
     given = [name for name, value in ends.items() if value]
     if len(given) > 1:
@@ -59,10 +44,14 @@ def decide(
         release=until_release,
         environment=until_environment,
     )
-    decided = cli.node.decide(request)
-    count, until = len(decided.decisions), f" {mute_text(decided.value)}" if seconds or given else ""
-    effects = EFFECTS_ON_MANY if further and count > 1 else EFFECTS
-    effect = effects[action].format(decided.subject[:NAME], count=count, until=until)
-    if action == "refile" and decided.notes:
-        effect = "\n".join([effect, *decided.notes] if count else decided.notes)
-    return Answer(decided, effect)
+    ruled = cli.node.decide(request)
+    return Answer(ruled, write_answer(ruled, has_several=bool(further)))
+
+
+def resolve(cli: Cli, name: str, further: Sequence[str] = (), undo: bool = False) -> Answer:
+    return decide(cli, "unresolve" if undo else "resolve", name, further=further)
+
+
+def write_answer(ruled: Ruled, has_several: bool = False) -> str:
+    lines = describe_decision(ruled, has_several)
+    return "\n".join(part for line in lines for part in wrap(safe(line), 0))

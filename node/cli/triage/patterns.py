@@ -2,14 +2,12 @@
 
 from collections.abc import Sequence
 
-from aggregator.base.text import plural
-from node.api.schemas.decisions import Ruled
 from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
 from node.api.words.answers import NAME, count_text, safe
 from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.cli.command import Answer, Cli, Usage
 from node.cli.tables import table, wrap
-from node.cli.triage.decisions import EFFECTS, decide
+from node.cli.triage.decisions import decide
 
 LIKE = f"aggregator merge --like '{EXAMPLE}'"
 MERGED, PLANNED = 10, 50  # matches that are listed after a merge, and in a dry run
@@ -53,51 +51,7 @@ def merge_text(merged: PatternMerge) -> str:
 
 
 def split(cli: Cli, name: str, other: str = "") -> Answer:
-    ruled: Ruled = decide(cli, "split", name, other).value
-    if ruled.pattern is None:
-        text = EFFECTS["split"].format(ruled.subject[:NAME])
-    elif ruled.subject != ruled.pattern.name:
-        text = left_text(ruled.subject[:NAME], ruled.pattern)
-    else:
-        members = {group for each in ruled.decisions for group in each.split(" ")[1:]} - {ruled.subject}
-        others = [each.name for each in cli.node.patterns() if each.name in members and not each.split]
-        text = ended_text(ruled.pattern, len(members), others)
-    return Answer(ruled, "\n".join([text, *ruled.notes]))
-
-
-def left_text(member: str, pattern: PatternRow) -> str:
-    lines = [
-        f"{member} has left the pattern, with its own counts and all later ones.",
-        *kept_lines(pattern),
-    ]
-    return "\n".join([*lines, f"To undo this: aggregator merge {pattern.name[:NAME]} {member}"])
-
-
-def ended_text(pattern: PatternRow, members: int, others: Sequence[str]) -> str:
-    """`others`: the patterns among its members."""
-    lines = [f"The pattern {pattern.name[:NAME]} has ended. It counts no later occurrences."]
-    if members:
-        verb, their = ("is", "its") if members == 1 else ("are", "their")
-        lines.append(f"{plural(members, 'error')} {verb} separate again, with {their} own counts.")
-        if not pattern.muted:
-            lines.append("Each gets its own issue at its threshold.")
-    lines += kept_lines(pattern)
-    lines += [
-        f"Another pattern still applies. To end it, too: aggregator split {each[:NAME]}"
-        for each in others[:MERGED]
-    ]
-    return "\n".join(lines)
-
-
-def kept_lines(pattern: PatternRow) -> list[str]:
-    """The things that a split does not undo."""
-    counts = f"{pattern.name[:NAME]} keeps the {plural(pattern.own, 'occurrence')} counted under its own name."
-    lines = [counts] if pattern.own else []
-    return (
-        [*lines, "A split ends no mute. To see them: aggregator errors --state muted"]
-        if pattern.muted
-        else lines
-    )
+    return decide(cli, "split", name, other)
 
 
 def patterns(cli: Cli) -> Answer:

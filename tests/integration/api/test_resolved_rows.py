@@ -10,7 +10,7 @@ from node.api.queries import Queries
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
 from node.api.words.answers import author_text, decision_text
-from node.cli.triage.resolve import resolved_text
+from node.cli.triage.decisions import write_answer
 from tests.integration.view import NOW, REPOSITORY, FakeView, examine
 from tests.unit.factories import name, tally
 
@@ -61,7 +61,7 @@ async def test_resolved_and_closed_errors_leave_only_the_active_list_until_they_
         "": {1, 2, 3, 4},
     }.items():
         assert (await view.rows(state)).keys() == numbers, state
-    assert "already resolved" in resolved_text(await view.decide("resolve", 1, 2), has_several=True)
+    assert "already resolved" in write_answer(await view.decide("resolve", 1, 2), has_several=True)
     view.clock.time += 1_000
     view.occur(1)
     view.occur(2)
@@ -93,7 +93,7 @@ async def test_one_error_of_an_outage_resolves_the_outage(view):
     for number in range(6):
         view.occur(number, cause="db" * 8)
     await view.issues.outages.cover_new_errors()
-    assert resolved_text(await view.decide("resolve", 3), has_several=False).startswith("The outage c1-")
+    assert write_answer(await view.decide("resolve", 3), has_several=False).startswith("The outage c1-")
     (row,) = (await view.rows("resolved")).values()
     assert (row.members, row.resolved, row.reason) == (6, True, "RESOLVED")
     assert not await view.rows("active,due")

@@ -5,7 +5,8 @@ from types import SimpleNamespace
 
 import msgspec
 
-from aggregator.grouping.patterns.members import record_pattern, split_groups
+from aggregator.grouping.patterns.members import record_pattern
+from aggregator.grouping.patterns.splitting import plan_split
 from aggregator.issues.triage import erasing
 from aggregator.records.stamp import DAY_MS, date_lines, select_lines
 from aggregator.state import Fact, FactKey, IssueState, SharedState
@@ -51,7 +52,7 @@ def test_offer_to_light_nodes_is_bounded_and_loses_no_order():
 def test_pattern_loses_its_values_but_a_split_elsewhere_still_wins():
     shared, pattern = SharedState(), Pattern("no card for *", frames="f", values=("erna",))
     shared.put_decision(record_pattern(pattern))
-    split = shared.decide(*split_groups(shared, pattern.name)[0], "ann")
+    split = shared.decide(*plan_split(shared, pattern.name).changes[0], "ann")
     order(shared, 10)
     assert patterns_of(shared)[pattern.name].values == ()
     assert shared.is_news(split)

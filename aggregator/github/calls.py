@@ -156,10 +156,10 @@ class ReadRights(Call[Rights], frozen=True):
     fresh: bool = False  # else the answer may be an hour old
 
 
-class DuplicateOf(Call[int | None], frozen=True):
+class DuplicateOf(Call[int | str | None], frozen=True):
     """The number of the issue that this one was closed as a duplicate of; 0 if there is none.
 
-    None if that issue is in another repository, or GitHub does not tell.
+    An issue of another repository gives a name such as `acme/lib#1`. None means that GitHub does not tell.
     """
 
     repository: str

@@ -382,11 +382,11 @@ async def list_comments(session: Session, call: ListComments) -> tuple[Comment, 
     return tuple((await read_list(session.client, url, {}, read_comments)).items)
 
 
-async def read_duplicate_of(session: Session, call: DuplicateOf) -> int | None:
+async def read_duplicate_of(session: Session, call: DuplicateOf) -> int | str | None:
     repository = await session.readable(call.repository)
     owner, name = repository.full_name.split("/")
 
-    def read(g: Github) -> int | None:
+    def read(g: Github) -> int | str:
         _, answer = g.requester.graphql_query(
             DUPLICATE_QUERY, {"owner": owner, "name": name, "number": call.number}
         )
@@ -394,8 +394,8 @@ async def read_duplicate_of(session: Session, call: DuplicateOf) -> int | None:
         original: dict[str, Any] = issue.get("duplicateOf") or {}
         if not original:
             return 0
-        is_here = original["repository"]["nameWithOwner"].lower() == repository.full_name.lower()
-        return int(original["number"]) if is_here else None
+        place, number = original["repository"]["nameWithOwner"], int(original["number"])
+        return number if place.lower() == repository.full_name.lower() else f"{place}#{number}"
 
     try:
         return await session.client.read(read, resource="graphql")

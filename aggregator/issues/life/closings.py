@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from aggregator.base.reason import Reason
+from aggregator.base.text import truncate
 from aggregator.github.calls import (
     DuplicateOf,
     Issue,
@@ -39,7 +40,7 @@ from aggregator.knowledge.deploys.releases import count_before, failed_before
 from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning
 from aggregator.state.duplicates import DuplicateMark
-from aggregator.state.triage import KEPT, Deed, IssueLog
+from aggregator.state.triage import DETAIL_BYTES, KEPT, Deed, IssueLog
 
 ORDER_MARK = "<!-- error-aggregator-order "  # begins the hidden line that `resolve` leaves in an issue
 STEPS = 5  # the node follows this many links from a duplicate to its original
@@ -67,11 +68,11 @@ class Standing(NamedTuple):
     closing: Closing | None = None  # None: it is open
 
 
-def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
-    """Judge an issue that was just read, and record its closing. None: its original cannot be found."""
-    original = (yield from find_original(case, issue)) if is_duplicate(issue) else issue
-    if original is None:
-        return None
+def read_standing(case: Case, issue: Issue) -> Steps[Standing | Reason]:
+    """Judge an issue that was just read, and record its closing. A reason says why its original cannot be judged."""
+    original = (yield from _follow_duplicates(case, issue)) if is_duplicate(issue) else issue
+    if isinstance(original, Reason):
+        return original
     if original.open:
         yield from note_reopening(case, original)
         return Standing(original)
@@ -109,6 +110,7 @@ def record_closing(case: Case, issue: Issue, at: int, order: int = 0) -> Steps[C
         by=issue.closed_by,
         stale=bool(stale_labels(issue)),
         order=order,
+        is_undone=meaning == "automatic" and (yield from _is_undone(case, issue)),
     )
     if filed.is_main(case.group, case.number):
         if earlier and earlier.at != at:  # no node saw it open in between
@@ -121,19 +123,27 @@ def note_reopening(case: Case, issue: Issue) -> Steps[None]:
     """The issue is open. If a closing is recorded, ask GitHub who has ended it."""
     if closing := case.filed.closing(case.group):
         found = yield from try_ask(ReadReopening(issue.repository, issue.number))
+        at, by = found or (closing.at, "")
+        # A closed original may have become the duplicate of an open issue, and then nobody has reopened anything.
+        was_reopened = address_of(issue) == closing.issue or (found and at >= closing.at)
         if case.filed.closing(case.group) == closing:  # else it was closed again meanwhile
-            yield from record_reopening(case, *(found or (closing.at, "")))
+            yield from record_reopening(case, at, by, address_of(issue) if was_reopened else "")
 
 
-def record_reopening(case: Case, at: float, by: str | None = None) -> Steps[None]:
-    """Move the closing into the log. `at`: Unix seconds. `by`: a login; None: the filer, because of a return."""
+def record_reopening(
+    case: Case, at: float, by: str | None = None, reopened: str | None = None
+) -> Steps[None]:
+    """Move the closing into the log. `at`: Unix seconds. `by`: a login; None: the filer, because of a return.
+
+    `reopened` names the issue, which is by default the one that was closed. For example, the closing may be about a
+    person's #5, while the filer reopens its duplicate #2. An empty name logs only the closing.
+    """
     if closing := case.filed.closing(case.group):
         deeds = [closed := describe_closing(closing)]
-        if closing.number == case.number:  # else it was refiled
+        detail = closed.detail if reopened is None else truncate(reopened, DETAIL_BYTES)
+        if detail and closing.number == case.number:  # else it was refiled
             action = "return" if by is None else "reopen"
-            deeds.append(
-                Deed(max(int(at * 1000), closed.at + 1), action, by or "", detail=closed.detail)
-            )
+            deeds.append(Deed(max(int(at * 1000), closed.at + 1), action, by or "", detail=detail))
         log = find_log(case.filed.shared, case.group, case.filed.repository)
         yield from save_log(case, progress_of(case), [] if closed in log.deeds else deeds)
         yield from forget_closing(case.filed, case.group)
@@ -168,7 +178,7 @@ def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:
         "completed",
     ) and ORDER_MARK in issue.body:
         return "fixed"  # it was resolved under a name that it has lost in a split
-    if is_automatic(issue) or (is_duplicate(issue) and (yield from _has_left_original(case, issue))):
+    if is_automatic(issue) or (is_duplicate(issue) and (yield from _find_left_original(case, issue))):
         return "automatic"
     if issue.state_reason != "not_planned":
         return "fixed"
@@ -215,9 +225,14 @@ def is_duplicate(issue: Issue) -> bool:
 
 def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
     """The end of the chain of duplicates; `issue` itself if the chain does not count; None if it has no end."""
+    original = yield from _follow_duplicates(case, issue)
+    return None if isinstance(original, Reason) else original
+
+
+def _follow_duplicates(case: Case, issue: Issue) -> Steps[Issue | Reason]:
     original, number = issue, (yield from _find_own_original(case, issue))
     for step in range(STEPS):
-        if number is None:
+        if not isinstance(number, int):
             break
         found = (yield from read_visible_issue(original.repository, number)) if number else None
         if found is None or (step == 0 and (yield from was_split(case, issue, found))):
@@ -229,17 +244,17 @@ def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
         is_ours = read_own_issue(case.settings, original)
         if not is_ours and not (yield from may_triage(case, original, original.author)):
             return issue
-    return None
+    return Reason.DUPLICATE_ELSEWHERE if isinstance(number, str) else Reason.DUPLICATE_LOST
 
 
-def _find_own_original(case: Case, issue: Issue) -> Steps[int | None]:
+def _find_own_original(case: Case, issue: Issue) -> Steps[int | str | None]:
     """The answer of `DuplicateOf` for the error's own issue. Its mark also knows the original that a comment names."""
     if mark := _find_mark(case, issue):
         return mark.original
     return (yield from ask(DuplicateOf(issue.repository, issue.number)))
 
 
-def _find_next_original(case: Case, issue: Issue, original: Issue) -> Steps[int | None]:
+def _find_next_original(case: Case, issue: Issue, original: Issue) -> Steps[int | str | None]:
     """The answer of `DuplicateOf` for the original of `issue`, which a comment may call a duplicate, too."""
     if is_duplicate(original):
         return (yield from ask(DuplicateOf(original.repository, original.number)))
@@ -259,10 +274,21 @@ def _find_mark(case: Case, issue: Issue) -> DuplicateMark | None:
     return case.filed.find_duplicate(case.group, case.number) if is_own else None
 
 
-def _has_left_original(case: Case, issue: Issue) -> Steps[bool]:
+def _is_undone(case: Case, issue: Issue) -> Steps[bool]:
+    """Whether a split has ended the merge for which this issue was closed, and nobody has closed the merged error."""
+    original = (yield from _find_left_original(case, issue)) if is_duplicate(issue) else None
+    if original is None:
+        return False
+    is_decided = not (original.open or is_duplicate(original) or is_automatic(original))
+    return not is_decided or original.closed_at < issue.closed_at
+
+
+def _find_left_original(case: Case, issue: Issue) -> Steps[Issue | None]:
     number = yield from _find_own_original(case, issue)
-    original = (yield from read_visible_issue(issue.repository, number)) if number else None
-    return original is not None and (yield from was_split(case, issue, original))
+    if not number or isinstance(number, str):
+        return None
+    original = yield from read_visible_issue(issue.repository, number)
+    return original if original and (yield from was_split(case, issue, original)) else None
 
 
 def was_split(case: Case, issue: Issue, original: Issue) -> Steps[bool]:

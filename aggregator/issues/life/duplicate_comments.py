@@ -24,7 +24,10 @@ from aggregator.issues.task import FilingSettings
 
 LATEST = 3_600  # A comment still counts this many seconds after the closing.
 
-_WORDS = re.compile(r"[\s\ufeff]*dup(?:licate)?\s+of\s+#([0-9]{1,9})\.?\s*", re.IGNORECASE)
+_WORDS = re.compile(
+    r"[\s\ufeff]*dup(?:licate)?\s+of\s+<?(\S{0,300}?)([0-9]{1,9})/?(?:#issue[\w-]+)?>?\.?\s*",
+    re.IGNORECASE,
+)
 # The filer comments with one of these events just before it closes an issue. For `resolve`, it comments afterwards.
 _BEFORE_CLOSING = re.compile(r"(?:duplicate|quiet|ci|job)-[0-9]")
 _AFTER_CLOSING = "order-"
@@ -45,7 +48,7 @@ def read_discussion(issue: Issue, settings: FilingSettings) -> Steps[Discussion]
     stating = [
         (comment, number)
         for comment in comments
-        if (number := _read_number(comment)) not in (0, issue.number)
+        if (number := _read_number(comment, issue.repository, settings)) not in (0, issue.number)
         and comment.at <= issue.closed_at + LATEST
     ]
     closing = [each for each in comments if _accompanies_closing(each, issue, settings)]
@@ -55,9 +58,11 @@ def read_discussion(issue: Issue, settings: FilingSettings) -> Steps[Discussion]
     return Discussion(stating, closing, events or ())
 
 
-def _read_number(comment: Comment) -> int:
+def _read_number(comment: Comment, repository: str, settings: FilingSettings) -> int:
+    """GitHub shows `acme/shop#12` and the issue's address as `#12`. An issue of another repository gives 0."""
     found = _WORDS.fullmatch(comment.body)
-    return int(found[1]) if found else 0
+    prefixes = ("#", f"{repository}#", f"{settings.url_of(repository)}/issues/")
+    return int(found[2]) if found and found[1].lower() in map(str.lower, prefixes) else 0
 
 
 def _accompanies_closing(comment: Comment, issue: Issue, settings: FilingSettings) -> bool:

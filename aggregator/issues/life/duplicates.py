@@ -46,6 +46,7 @@ from aggregator.issues.life.duplicate_comments import (
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.duplicate_merges import merge_duplicate, separate_duplicate
+from aggregator.issues.triage.mutes import read_mute_terms
 from aggregator.issues.triage.orders import groups_of_issue
 from aggregator.state import canonical, joined, kinds
 from aggregator.state.duplicates import FOLLOWERS, DuplicateMark
@@ -152,13 +153,14 @@ def _read_mark(
     original = (
         (yield from ask(DuplicateOf(issue.repository, issue.number))) if is_duplicate(issue) else 0
     )
+    number = original if isinstance(original, int) else 0
     return DuplicateMark(
         number=known.number,
         closed_at=int(issue.closed_at),
         reason=issue.state_reason,
         updated_at=int(issue.updated_at),
         comments=issue.comments,
-        original=original or (yield from find_stated_original(issue, discussion)),
+        original=number or (yield from find_stated_original(issue, discussion)),
     )
 
 
@@ -183,13 +185,16 @@ def _record_original(filed: Filed, known: FiledIssue, issue: Issue, mark: Duplic
             yield from forget_closing(filed, known.group)
         yield from _save(filed, known, replace(mark, group=other.group if other else ""))
         return False
-    mute = shared.read(kinds.MUTE, canonical(shared, known.group))
+    mute = read_mute_terms(shared, canonical(shared, known.group))
     issues = filter(None, map(filed.issue_of, joined(shared, known.group) - {known.group}))
     followers = tuple(sorted(each.number for each in issues)[:FOLLOWERS])
     mark = replace(
         mark, group=other.group, has_merged=True, mute=mute and dict(mute), followers=followers
     )
     changes = merge_duplicate(filed, known.group, other.group)
+    stored = shared.find(kinds.MUTE, known.group)
+    is_replaced = any(each[:2] == (kinds.MUTE.name, known.group) for each in changes)
+    mark = replace(mark, mute_version=(stored.version if stored else 0) + is_replaced)
     changes.append(kinds.DUPLICATE.change(known.group, repository, value=mark))
     subject, groups = f"{address_of(issue)} by {issue.closed_by}", (known.group, other.group)
     yield from ask(SaveOrder("merge", subject, tuple(changes), issue.closed_by, groups))

@@ -11,7 +11,7 @@ from hashlib import blake2b
 from aggregator.base.reason import Reason
 from aggregator.github.calls import EditIssue, Issue, ReadIssue, Steps, ask, save_decision, try_ask
 from aggregator.github.failures import Failure
-from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
+from aggregator.issues.life.closings import Case, Standing, is_duplicate, is_recorded, read_standing
 from aggregator.issues.life.duplicates import mark_issue
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.first_time import share_first_time
@@ -126,7 +126,8 @@ def review_issue(case: Case) -> Steps[None]:
             yield from try_ask(EditIssue(issue.repository, issue.number, body=body))
     marked = yield from mark_issue(case, issue)
     standing = marked and (yield from read_standing(case, marked))
-    if standing is None or not filed.is_main(case.group, case.number):  # perhaps refiled meanwhile
+    # The error may have been refiled meanwhile.
+    if not isinstance(standing, Standing) or not filed.is_main(case.group, case.number):
         return
     is_declined = standing.closing is not None and standing.closing.meaning == "declined"
     if is_declined != (filed.suppressed(case.group) == DECLINED):

@@ -8,9 +8,9 @@ import msgspec
 from aggregator.base.reason import Reason
 from aggregator.base.text import rfc3339
 from aggregator.ci.states.health import health_of, with_broken
-from aggregator.ci.states.shared import read_errors, read_summaries
-from aggregator.state import machine_name
-from aggregator.state.ci import Summary, service_of
+from aggregator.ci.states.shared import read_cursor, read_errors, read_summaries
+from aggregator.state import kinds, machine_name
+from aggregator.state.ci import CiError, Summary, service_of
 from node.api.reader import Reader
 from node.api.services import Services
 from node.ci.patterns import SIMPLIFY
@@ -30,7 +30,8 @@ class CiQueries(Reader):
 def read_health(services: Services) -> CiHealth:
     config, shared = _find_config(services), services.known.shared
     rows, troubles = list[WorkflowRow](), dict[str, str]()
-    for repository in watched_by(config):
+    watched = _list_watched(services, config)
+    for repository in watched:
         watch = services.ci.watches.get(repository) if services.ci else None
         summaries = watch.tracker.summaries if watch else read_summaries(shared, repository)
         errors = [(group, each) for group, each in read_errors(shared, repository) if each.is_open]
@@ -38,12 +39,12 @@ def read_health(services: Services) -> CiHealth:
             if scope_of(config).includes(summary.path, summary.name):
                 own = {group: each for group, each in errors if each.concerns(key, summary)}
                 url = run_address(config, repository, summary.last_run)
-                rows.append(_row(repository, with_broken(summary, own.values()), url, sorted(own)))
+                rows.append(_row(repository, with_broken(summary, own.values()), url, own))
         if trouble := _find_trouble(services, repository):
             troubles[repository] = trouble
-    troubles |= {name: f"{cause}; {remedy}" for name, cause, remedy in _find_unwatched(config)}
+    troubles |= {name: f"{cause}; {remedy}" for name, cause, remedy in _find_unwatched(config, watched)}
     rows.sort(key=lambda row: (not row.red_since, row.repository, row.name.lower()))
-    return CiHealth(config.ci.enabled, rows, troubles)
+    return CiHealth(config.ci.enabled or bool(watched), rows, troubles)
 
 
 def measure_workflows(services: Services, add: Callable[..., None]) -> None:
@@ -65,7 +66,8 @@ def measure_workflows(services: Services, add: Callable[..., None]) -> None:
 def find_ci_problems(services: Services) -> list[tuple[str, str]]:
     """Problem and remedy, for `status` and `doctor`. A filer that cannot file has its own finding."""
     config, filers, cluster = _find_config(services), services.filers, services.cluster
-    found, obstacles = list(_find_unwatched(config)), filers.find_obstacles()
+    found = list(_find_unwatched(config, _list_watched(services, config)))
+    obstacles = filers.find_obstacles()
     for repository in watched_by(config):
         place = filers.policy.repository_of(service_of(repository)).lower()
         if trouble := filers.ci_trouble(repository, place):
@@ -93,19 +95,32 @@ def _find_config(services: Services) -> Config:
     return own if own.ci.enabled and not services.filers.config.ci.enabled else services.filers.config
 
 
-def _find_unwatched(config: Config) -> Iterator[tuple[str, str, str]]:
+def _list_watched(services: Services, config: Config) -> list[str]:
+    """Only the filer's file may name a repository. While the filer does not answer, its cursor shows the watch."""
+    shared, filers = services.known.shared, services.filers
+    vacant = {each.repository for each in filers.find_obstacles()}
+    watched = set(watched_by(config))
+    for repository in vacant.union(name for (name,) in shared.subjects(kinds.CI_CURSOR)):
+        is_silent = repository in vacant or filers.is_silent(repository)
+        is_expected = config.ci.enabled and not config.github.repositories
+        if is_silent and (is_expected or read_cursor(shared, repository)):
+            watched.add(repository)
+    return sorted(watched)
+
+
+def _find_unwatched(config: Config, watched: list[str]) -> Iterator[tuple[str, str, str]]:
     """Repository, cause and remedy, for settings that have no effect."""
     for repository in config.ci.repositories if config.ci.enabled else ():
-        if repository.lower() not in repositories_of(config):
+        if repository.lower() not in {*repositories_of(config), *watched}:
             yield repository, "it gets no issues", "add it to github.routes"
-    if config.ci.enabled and not config.github.repositories:
+    if config.ci.enabled and not (config.github.repositories or watched):
         yield "any repository", "none is configured", "run aggregator enable --github-repo OWNER/REPO"
 
 
 def _find_trouble(services: Services, repository: str) -> str:
     filers = services.filers
-    place = filers.policy.repository_of(service_of(repository))
-    reason = services.issues.why_not(place) if place else Reason.NO_ROUTE
+    place = filers.policy.repository_of(service_of(repository)) or repository
+    reason = services.issues.why_not(place)
     if reason is Reason.STOPPED:
         return reason.value
     if reason is None or filers.is_remote(place):
@@ -113,7 +128,15 @@ def _find_trouble(services: Services, repository: str) -> str:
     return (filers.why_vacant(place) or reason).value
 
 
-def _row(repository: str, summary: Summary, url: str, errors: list[str]) -> WorkflowRow:
+def _name_jobs(error: CiError) -> str:
+    if not error.jobs:
+        return ""
+    others = len(error.jobs) - 1 + error.more_jobs
+    return f"{error.jobs[0][1]} +{others}" if others else error.jobs[0][1]
+
+
+def _row(repository: str, summary: Summary, url: str, errors: dict[str, CiError]) -> WorkflowRow:
+    jobs = {name: _name_jobs(error) for name, error in errors.items()}
     return WorkflowRow(
         repository=repository,
         path=summary.path,
@@ -126,6 +149,7 @@ def _row(repository: str, summary: Summary, url: str, errors: list[str]) -> Work
             "flaky" if each.flaky else "green" if each.green else "red"
             for each in summary.results[-RECENT:]
         ],
-        errors=errors,
+        errors=sorted(errors, key=lambda name: (jobs[name], name)),
+        jobs=jobs,
         **msgspec.structs.asdict(health_of(summary)),
     )

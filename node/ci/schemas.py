@@ -2,6 +2,8 @@
 
 import msgspec
 
+SHOWN_ERRORS = 5  # The page and the command line name this many errors of a workflow.
+
 
 class WorkflowRow(msgspec.Struct, frozen=True, kw_only=True):
     """The health of a workflow over its last 120 runs on the default branch. Rates are from 0 to 1."""
@@ -19,6 +21,9 @@ class WorkflowRow(msgspec.Struct, frozen=True, kw_only=True):
     falling: bool  # the success rate of its last 20 runs is far below that of those before
     recent: list[str]  # its last 30 runs, the oldest first: green, red or flaky
     errors: list[str]  # names of those that are broken, or flaky too often
+    jobs: dict[
+        str, str
+    ] = {}  # the failed jobs of each of these errors, such as `lint` or `test (3.13) +2`
 
 
 class CiHealth(msgspec.Struct, frozen=True):

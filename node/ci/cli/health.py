@@ -1,9 +1,10 @@
 """`aggregator ci` shows the health of the workflows."""
 
+from aggregator.base.text import plural
 from node.api.words.answers import NAME, duration, safe, workflow_state
-from node.ci.schemas import CiHealth, WorkflowRow
+from node.ci.schemas import SHOWN_ERRORS, CiHealth, WorkflowRow
 from node.cli.command import Answer, Cli
-from node.cli.tables import table
+from node.cli.tables import table, wrap
 
 OFF = "CI is not watched. To turn it on: aggregator enable --ci"
 NO_RUNS = "No finished run on a default branch is known yet."
@@ -26,9 +27,19 @@ def health_text(found: CiHealth) -> str:
         f"The success rate of {safe(row.name)} has fallen." for row in found.workflows if row.falling
     ]
     notes += [f"Cannot watch {name}: {safe(trouble)}" for name, trouble in found.troubles.items()]
-    broken = [row for row in found.workflows if row.errors]
-    notes += [f"Why {safe(row.name)} fails: aggregator show {row.errors[0][:NAME]}" for row in broken]
-    return "\n\n".join(filter(None, [*parts, "\n".join(notes)])) or NO_RUNS
+    notes += [line for row in found.workflows for line in _explain_failures(row)]
+    lines = "\n".join("\n  ".join(wrap(note, 2)) for note in notes)
+    return "\n\n".join(filter(None, [*parts, lines])) or NO_RUNS
+
+
+def _explain_failures(row: WorkflowRow) -> list[str]:
+    lines: list[str] = []
+    for name in row.errors[:SHOWN_ERRORS]:
+        where = f" in {safe(job)}" if (job := row.jobs.get(name)) else ""
+        lines.append(f"Why {safe(row.name)} fails{where}: aggregator show {name[:NAME]}")
+    if more := len(row.errors[SHOWN_ERRORS:]):
+        lines.append(f"{safe(row.name)} has {plural(more, 'more error')}; --json lists all")
+    return lines
 
 
 def cells(row: WorkflowRow) -> list[object]:

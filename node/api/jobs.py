@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from aggregator.base.steps import Slowly
 from aggregator.base.text import plural, rfc3339
 from aggregator.counts.tally import counted_name
+from aggregator.issues.due.rare_jobs import find_job_errors
 from aggregator.notify.misses import is_silenced
 from aggregator.schedules.misses import expect_next, find_problem, group_of, list_missing
 from aggregator.schedules.plans import MOST_JOBS, Expected, describe_plan
@@ -33,7 +34,17 @@ SHORTEST = len("s1-0000")  # start of an error's name
 
 class JobQueries(Reader):
     async def jobs(self) -> JobList:
-        return await run_in_slices(list_jobs(self._services))
+        listed, schedules = await run_in_slices(list_jobs(self._services)), self._services.schedules
+        failed = {
+            row.group: job
+            for row in listed.jobs
+            if row.result == "failed" and schedules and (job := schedules.jobs.get(row.group))
+        }
+        errors = await run_in_slices(find_job_errors(list(failed.values()), self._known))
+        names = {group: errors.get(job, "") for group, job in failed.items()}
+        return replace(
+            listed, jobs=[replace(row, error=names.get(row.group, "")) for row in listed.jobs]
+        )
 
 
 def list_jobs(services: Services) -> Slowly[JobList]:

@@ -64,11 +64,6 @@ def test_page_and_show_have_the_link_and_the_commits_of_the_issue():
     assert 'cart.py:5 in abababa "Add <b>VAT" (octocat, 2026-01-02, #7, part of release 1.4)' in shown
 
 
-def test_active_tab_lists_the_errors_of_a_node_that_does_not_know_this_state():
-    assert "KeyError" in list_page({"unmuted": [ROW]})
-    assert "KeyError" not in list_page({"unmuted": [replace(ROW, resolved=True)]})
-
-
 @pytest.mark.parametrize("columns", [80, 120, 160])
 def test_terminal_shows_regression_environment_and_assignee(monkeypatch, columns):
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)

@@ -6,6 +6,7 @@ occurred in the job's service when the job last failed.
 
 from collections.abc import Iterator, Sequence
 
+from aggregator.base.steps import Slowly
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.knowledge.periods import JOB_LOOKBACK
@@ -31,6 +32,33 @@ def is_from_rare_job(
             if job and _is_rare(job, threshold):
                 return True
     return False
+
+
+def find_ended_job(signature: str, known: Knowledge) -> ScheduledJob | None:
+    """The job whose last failed run this error has ended. It is cheap unless a job of its service has failed."""
+    failed = _failed_jobs(known.shared)
+    if not failed or not (summary := known.ledger.summaries.get(signature)):
+        return None
+    services = {kind.service for kind in (*summary.windows, *summary.days) if kind.ended}
+    jobs = [job for service in sorted(services) for job in failed.get(service, ())]
+    return _find_job_at(summary.last, True, jobs) if jobs else None
+
+
+def find_job_errors(jobs: Sequence[ScheduledJob], known: Knowledge) -> Slowly[dict[ScheduledJob, str]]:
+    """For each of these jobs, the error that was last seen nearest to the end of its last failed run."""
+    by_service: dict[str, list[ScheduledJob]] = {}
+    for job in jobs:
+        by_service.setdefault(job.service, []).append(job)
+    best: dict[ScheduledJob, tuple[bool, float, str]] = {}
+    for signature, summary in list(known.ledger.summaries.items()) if jobs else ():
+        yield
+        for kind in {*summary.windows, *summary.days}:
+            for job in by_service.get(kind.service, ()):
+                if _find_job_at(summary.last, kind.ended, [job]):
+                    # The end of a run has whole seconds, so the middle of that second is the best guess.
+                    rank = not kind.ended, abs(job.last_failure.ended + 0.5 - summary.last), signature
+                    best[job] = min(rank, best.get(job, rank))
+    return {job: signature for job, (*_, signature) in best.items()}
 
 
 def find_candidate_groups(known: Knowledge, policy: Policy) -> set[str]:

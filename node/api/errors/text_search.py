@@ -1,10 +1,12 @@
 """Selects the errors that the text of a search asks for: by its words, its tags, or a pasted message."""
 
+import re
 from collections.abc import Sequence
 
 from aggregator.base.steps import Slowly
 from aggregator.base.text import BREAK
 from aggregator.counts.catalog import Entry, keep
+from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.knowledge.totals import Knowledge
 from aggregator.search.details import ANY
 from aggregator.search.filters import ERROR_FILTERS
@@ -12,12 +14,14 @@ from aggregator.search.likeness import Ranking
 from aggregator.search.paste import Paste, is_pasted, read_paste
 from aggregator.search.query import FILTERS, WORDS, Pair, find_pairs, read_words, remove_pairs, tidy
 from aggregator.state.lookups import joined, patterns_of
-from aggregator.state.outages import all_outages, is_outage, outage_title
+from aggregator.state.outages import all_outages, is_outage, members_of, outage_title
 from aggregator.state.patterns import is_pattern
+from node.api.words.answers import IN_JOB
 from node.clock import run_in_slices
 from node.store.sample_index import SampleIndex
 
 AT_ONCE = 50  # errors that one step rules out
+_JOB_ENDING = re.compile(f'{IN_JOB}[^"\n]*')  # People copy it from a title, but no count has it.
 
 
 class TextSearch:
@@ -32,7 +36,7 @@ class TextSearch:
         self, entries: list[Entry], given: str
     ) -> tuple[list[Entry], list[Pair], list[str]]:
         """The same with the tags that a sample of each entry has."""
-        text = tidy(given)
+        text = _JOB_ENDING.sub("", tidy(given))
         pasted = is_pasted(text)
         pairs = find_pairs(text, is_pasted=pasted)
         if pasted or len(remove_pairs(text, pairs).split()) > 1:  # it may be a message
@@ -106,8 +110,12 @@ class TextSearch:
         return await run_in_slices(keep(entries, lambda each: each.signature not in lacking))
 
     def _find_groups(self, word: str) -> set[str]:
-        """The members of the outages and patterns that `word` names."""
+        """The members of the outages, patterns and issues that `word` names. A bare number is no issue."""
         shared, groups = self._known.shared, set[str]()
+        if not word.isdecimal() and (issue := read_issue_name(word)):
+            for owner in groups_of_issue(shared, *issue).values():
+                for member in members_of(shared, owner) or [owner]:
+                    groups |= joined(shared, member)
         for name, members in all_outages(shared).items():
             if word in outage_title(shared, name, "").casefold() or (
                 is_outage(word) and name.startswith(word)

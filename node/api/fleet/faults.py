@@ -10,6 +10,7 @@ from aggregator.issues.faults.machines import find_hold_candidates, identify_fau
 from aggregator.issues.life.endings import last_seen
 from aggregator.knowledge.totals import signatures_of
 from aggregator.machines.faults import sign_fault
+from aggregator.state import kinds
 from node.api.errors.index import OwnErrors
 from node.api.schemas.faults import FaultRow, MachineHealth, OwnFault
 from node.api.services import CommonServices
@@ -55,6 +56,7 @@ def describe_faults(signatures: Iterable[str], errors: OwnErrors) -> list[FaultR
             last_seen=rfc3339(last_seen([fault.signature], known)),
             issue=issue.number if issue else 0,
             url=issue.url if issue else "",
+            muted=bool(known.shared.read(kinds.MUTE, group)),
         )
         rows.append(row)
     return rows

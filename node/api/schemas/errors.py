@@ -112,7 +112,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     new: bool = False  # first seen within 24 hours, or within `ErrorFilter.new_since`
     rise: float = 0.0  # its rate divided by its usual rate; 0 unless it is rising
     first_release: str = ""
-    members: int = 1  # errors that share this row of an `ErrorPage`
+    members: int = 1  # errors that share this row; the callers and the names of one error count once
     machine_count: int = 0  # may exceed `machines`: the history from a neighbour names only 20 a day
     pattern: str = ""  # the name of the pattern to which it belongs
     at_least: bool = False  # a sender drops repeats, so the counts are lower bounds
@@ -137,8 +137,8 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
 class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     """One page of a search. Merged errors share a row, and so do those of an outage.
 
-    Such a row is that of its most frequent error, with `matched`, `trend`, times, users and places of all.
-    The row of a pattern has the pattern's name and title, and also `count` and `total` of all.
+    Such a row has the name and title of its most frequent error, and the counts, times, users and places of all.
+    The row of a pattern has the pattern's name and title.
     """
 
     rows: list[ErrorRow]
@@ -249,7 +249,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
 
     group: str  # canonical
     repository: str  # of its issue; empty: no repository is configured
-    errors: list[ErrorRow]
+    errors: list[ErrorRow]  # one row for each signature
     joined: list[str]  # groups that are merged or linked with it
     related: list[str]  # groups with the same type and place
     mute: dict[str, Any] | None
@@ -275,6 +275,15 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     ] = {}  # For the fault of a machine, these are the titles of the errors that it holds.
     links: list[LinkRow] = []  # The oldest comes first. `joined` has these names, too.
     callers: list[CallerRow] = []  # The caller that was asked for comes first, then the most frequent.
+    # This is the row that an `ErrorPage` has for the whole group. It is None if `errors` is empty.
+    heading: ErrorRow | None = None
+    # Each error of a merge, an outage or a pattern has one row for all its callers and names, the most frequent first.
+    members: list[ErrorRow] = []
+
+    @property
+    def row(self) -> ErrorRow:
+        """Call it only if there are `errors`."""
+        return self.heading or self.errors[0]
 
 
 class Listed(msgspec.Struct, frozen=True):

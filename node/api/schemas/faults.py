@@ -12,6 +12,7 @@ class FaultRow(msgspec.Struct, frozen=True, kw_only=True):
     last_seen: str
     issue: int = 0  # It is 0 if the fault has no issue.
     url: str = ""  # of the issue
+    muted: bool = False
 
 
 class OwnFault(msgspec.Struct, frozen=True, kw_only=True):

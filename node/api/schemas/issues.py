@@ -29,6 +29,8 @@ class IssueRow(OldRow, msgspec.Struct, frozen=True):
     count: int  # within the lookback
     last_seen: str
     at_least: bool = False  # `count` is a lower bound
+    # It is open, closed or deleted. After a merge or a `refile`, another issue has replaced it.
+    state: str = "open"
 
 
 class Action(msgspec.Struct, frozen=True):

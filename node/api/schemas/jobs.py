@@ -23,6 +23,7 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     muted: bool
     # A job with missing machines has a second row, which names them, as in `web2 and web3`.
     missing: str = ""
+    error: str = ""  # If the last run failed, this is the name of its error, as far as the times tell.
 
 
 class JobList(msgspec.Struct, frozen=True):

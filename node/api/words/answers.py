@@ -71,6 +71,9 @@ ONLY_SAMPLES = (
     "A frequent error keeps only some occurrences, for seven days, so an id or a tag may be missing from them. "
     "Try the whole message instead."
 )
+FAULT_REMEDY = "repair the machine, and resolve the error that `aggregator machines` names"
+# These words begin the endings that the node adds to a title.
+CALLED_BY, IN_JOB = ", called by ", ", in the job "
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 
 
@@ -108,6 +111,12 @@ def literal(value: object) -> str:
     if isinstance(value, list | tuple):
         return ",".join(literal(each) for each in cast("Sequence[Any]", value))
     return str(value)
+
+
+def split_ending(title: str) -> tuple[str, str]:
+    """The title that the counts have, and an ending such as `, called by views.cart`."""
+    start = max(title.rfind(CALLED_BY), title.rfind(IN_JOB))
+    return (title[:start], title[start:]) if start > 0 else (title, "")
 
 
 def why(reason: str) -> str:
@@ -181,6 +190,10 @@ def problems_in(status: Status) -> list[str]:
     found += [
         f"{each.about or 'a program'} {each.found}. To fix it: {each.mend}" for each in status.losses
     ]
+    faults = [each for each in status.faults if not each.muted]
+    for kind in dict.fromkeys(each.kind for each in faults):
+        machines = name_machines(each.machine for each in faults if each.kind == kind)
+        found.append(f"{machines} reported a {kind}. To fix it: {FAULT_REMEDY}")
     if status.told_to_wait:
         found.append(f"programs have to wait ({safe(status.told_to_wait)}); they will retry")
     return list(dict.fromkeys(found))

@@ -10,7 +10,6 @@ from aggregator.counts.affected import users
 from aggregator.counts.release_names import shorten_release
 from node.api.schemas.errors import CallerRow, Detail, ErrorRow, Lifetime, Series
 from node.api.schemas.occurrences import OccurrenceFilter
-from node.api.schemas.patterns import PatternRow
 from node.api.words import callers as caller_words
 from node.api.words.answers import (
     NAME,
@@ -26,7 +25,6 @@ from node.api.words.answers import (
     threshold_text,
 )
 from node.api.words.code import code_facts
-from node.api.words.heading import fold_renamed, heading_row
 from node.api.words.lifetime import QUIET, list_quiet_facts, name_month
 from node.api.words.links import list_link_facts, list_merged
 from node.api.words.patterns import pattern_facts
@@ -97,15 +95,13 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     from node.cli.errors.stack import trace_lines
 
     if detail.errors and detail.errors[0].outage == detail.group:
-        parts = [outage_text(detail.errors, detail.title), errors_table(detail.errors)]
+        parts = [outage_text(detail.row, detail.title), errors_table(detail.members or [detail.row])]
     elif not detail.errors and detail.lifetime:
         facts = wrap_fields(pattern_facts(detail.pattern)) if detail.pattern else []
         facts = [("Error", detail.group), *facts, *list_quiet_facts(detail.lifetime)]
         parts = [fields(facts), textwrap.fill(QUIET, LINE)]
-    elif detail.pattern:
-        parts = pattern_texts(detail.pattern, detail.errors, detail.lifetime)
     else:
-        parts = [error_text(row) for row in fold_renamed(detail.errors, detail.links, detail.callers)]
+        parts = _describe_group(detail)
     if detail.callers:
         parts.append(format_callers(detail.callers))
     if detail.links:
@@ -149,15 +145,16 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     return "\n\n".join(parts)
 
 
-def pattern_texts(
-    pattern: PatternRow, rows: list[ErrorRow], lifetime: Lifetime | None = None
-) -> list[str]:
-    """The pattern as one error, and its most frequent members."""
-    facts = wrap_fields(pattern_facts(pattern))
-    if not rows:
-        return [fields([("Error", pattern.name), *facts, ("Times", 0)])]
-    parts = [error_text(heading_row(rows, pattern, lifetime=lifetime), facts)]
-    members = [row for row in rows if row.signature != pattern.name]
+def _describe_group(detail: Detail) -> list[str]:
+    """The whole group as one error, and its most frequent members."""
+    pattern = detail.pattern
+    facts = wrap_fields(pattern_facts(pattern)) if pattern else []
+    if not detail.errors:
+        return [fields([("Error", detail.group), *facts, ("Times", 0)])]
+    if detail.members and not pattern:
+        facts = [("Size", f"{len(detail.members):,} errors with one issue")]
+    parts = [error_text(detail.row, facts)]
+    members = [row for row in detail.members if not pattern or row.signature != pattern.name]
     members.sort(key=lambda row: (-row.total, row.title))
     if cells := [
         (row.signature[:NAME], count_text(row.total, row.at_least), row.title)
@@ -180,17 +177,17 @@ def format_callers(callers: Sequence[CallerRow]) -> str:
     return "\n".join([*lines, *caller_words.explain_heads(callers)])
 
 
-def outage_text(rows: Sequence[ErrorRow], title: str = "") -> str:
-    first, last = min(row.first_seen for row in rows), max(row.last_seen for row in rows)
+def outage_text(row: ErrorRow, title: str = "") -> str:
     return fields(
         [
-            ("Outage", f"{rows[0].outage}: {plural(len(rows), 'error')} with one cause"),
+            ("Outage", f"{row.outage}: {plural(row.members, 'error')} with one cause"),
             *([("Title", title)] if title else []),
-            ("Seen", f"first {ago(first)}, last {ago(last)}"),
-            *([("Trend", "regression")] if rows[0].regression else []),
-            *wrap_fields([("State", reason_text(rows[0]))]),
-            ("Issue", [issue.url for issue in rows[0].issues]),
-            *([("Assignee", rows[0].assignees)] if rows[0].assignees else []),
+            ("Seen", f"first {ago(row.first_seen)}, last {ago(row.last_seen)}"),
+            *([("Trend", "regression")] if row.regression else []),
+            *([("Affected", users(row.affected))] if row.affected else []),
+            *wrap_fields([("State", reason_text(row))]),
+            ("Issue", [issue.url for issue in row.issues]),
+            *([("Assignee", row.assignees)] if row.assignees else []),
         ]
     )
 

@@ -31,10 +31,11 @@ def bundles(cli: Cli) -> Answer:
 
 def issues(cli: Cli) -> Answer:
     found = cli.node.issues()
-    columns = ("ISSUE", "TIMES", "LAST SEEN", "TITLE")
+    columns = ("ISSUE", "STATE", "TIMES", "LAST SEEN", "TITLE")
     rows = [
         (
             f"{row.repository}#{row.number}",
+            row.state,
             count_text(row.count, row.at_least),
             ago(row.last_seen),
             row.title,

@@ -30,6 +30,9 @@ def jobs_text(found: JobList) -> str:
     colours = ["high" if row.state == "late" else "" for row in rows]
     notes = [job_problem(row) for row in rows if row.problem]
     notes += [_late_text(row) for row in rows if row.counted and not row.muted]
+    notes += [
+        f"Why {job_label(row)} failed: aggregator show {row.error[:NAME]}" for row in rows if row.error
+    ]
     notes += [f"Warning: {found.warning}"] if found.warning else []
     lines = "\n".join("\n  ".join(wrap(safe(note), 2)) for note in notes)
     return f"{table(COLUMNS, map(_cells, rows), NO_JOBS, colours)}\n\n{lines}".rstrip()

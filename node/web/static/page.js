@@ -52,12 +52,13 @@ function isInUse() {
   return one("#live :is(input:checked, details[open], :focus-visible, li:hover)") || String(getSelection());
 }
 
-// Returns the page at an address, or null if the node does not answer.
+// Returns the page at an address, or null if the node does not answer or refuses this browser's secret.
 async function load(url) {
-  const text = await fetch(url)
-    .then((answer) => (answer.status === 200 ? answer.text() : null))
-    .catch(() => null);
-  one("#stale").hidden = text !== null;
+  const answer = await fetch(url).catch(() => null);
+  const text = answer?.status === 200 ? await answer.text().catch(() => null) : null;
+  const isSignedOut = answer?.status === 403;
+  one("#stale").hidden = text !== null || isSignedOut;
+  one("#signed-out").hidden = !isSignedOut;
   return text && new DOMParser().parseFromString(text, "text/html");
 }
 

@@ -82,8 +82,8 @@ def message_to_sign(page: Page, fleet: bytes, length: int) -> bytes:
 
 
 def write_body(tallies: list[Tally]) -> bytes:
-    """A tally without `at_least` keeps the bytes that earlier releases write."""
-    return msgspec.msgpack.encode([each if each.at_least else astuple(each)[:-1] for each in tallies])
+    """A tally without `at_least` omits its last two fields, so it keeps the bytes that earlier releases write."""
+    return msgspec.msgpack.encode([each if each.at_least else astuple(each)[:-2] for each in tallies])
 
 
 _bodies = msgspec.msgpack.Decoder(list[Tally])

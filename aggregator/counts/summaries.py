@@ -271,6 +271,7 @@ class Summaries:
             self.unsaved_releases.note_counts(tally.service, tally, before)
         if tally.at_least:
             error.mark_undercounted(tally.service, window)
+            error.may_stall |= tally.may_stall
             self._larger.add(error.group)
         self._count(tally, window, tally.count - counted)
 

@@ -74,6 +74,7 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
     size: int = 0
     # By service: the latest key of `windows` or `days` whose count is a lower bound. Most errors have None.
     undercounted: dict[str, int] | None = None
+    may_stall: bool = False  # See `Tally.may_stall`.
 
     def describe(self, counted: Tally | Total) -> None:
         """Take over times and names."""

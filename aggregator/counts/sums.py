@@ -3,7 +3,7 @@
 Only tallies that are alike are added: they have the same service, user, severity, cause, releases and environments. So
 a sum answers every filter as its tallies would, and most errors have one sum in a window.
 
-`at_least` does not keep sums apart: an earlier release may have added up the stored pages without reading that field.
+`at_least` and `may_stall` do not keep sums apart: an earlier release may have added up the stored pages without them.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -39,11 +39,12 @@ class Sum(_SumFields, frozen=True, array_like=True, gc=False, kw_only=True):
     """
 
     at_least: bool = False
+    may_stall: bool = False
 
 
 def as_sum(tally: Tally, window: int) -> Sum:
-    *fields, at_least = astuple(tally)
-    return Sum(*fields, window=window, at_least=at_least)
+    *fields, at_least, may_stall = astuple(tally)
+    return Sum(*fields, window=window, at_least=at_least, may_stall=may_stall)
 
 
 def add_sums(sums: Sequence[Sum]) -> Slowly[Total | None]:
@@ -90,17 +91,15 @@ class WindowSums:
             affected=affected.merge(old.affected, tally.affected),
             is_single=False,
             at_least=old.at_least or tally.at_least,
+            may_stall=old.may_stall or tally.may_stall,
         )
         self._parts[kind] = new, shares
 
     def add_repeats(self, tally: Tally, machine: int, before: Tally) -> bool:
         """Does the work of `add` in one step. Returns False, and changes nothing, unless the tally has only grown."""
         kind, repeats = _kind_of(tally), tally.count - before.count
-        is_alike = kind == _kind_of(before) and (tally.first, tally.at_least) == (
-            before.first,
-            before.at_least,
-        )
-        if repeats <= 0 or not is_alike:
+        has_same_marks = tally.at_least == before.at_least and tally.may_stall == before.may_stall
+        if repeats <= 0 or kind != _kind_of(before) or tally.first != before.first or not has_same_marks:
             return False
         old, shares = self._parts[kind]
         if old.count == before.count:  # The sum of a single tally must stay equal to it.

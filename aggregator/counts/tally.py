@@ -64,6 +64,7 @@ class Seen(msgspec.Struct, frozen=True):
     cause: str = ""  # see `aggregator.signature.cause`
     ended: bool = False  # the error ended its program
     at_least: bool = False  # the sender drops repeats without counting them
+    may_stall: bool = False  # That sender is a server, so the count may never grow.
 
 
 class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -92,6 +93,7 @@ class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
     cause: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{0,32}\Z")] = ""  # the latest one
     ended: bool = False  # an occurrence ended its program
     at_least: bool = False  # a sender drops repeats, so `count` is a lower bound
+    may_stall: bool = False  # That sender is a server, so `count` may never grow.
 
     @property
     def key(self) -> Key:
@@ -125,6 +127,7 @@ def add(tally: Tally | None, seen: Seen) -> Tally:
         cause=seen.cause or tally.cause,
         ended=tally.ended or seen.ended,
         at_least=tally.at_least or seen.at_least,
+        may_stall=tally.may_stall or seen.may_stall,
     )
 
 
@@ -147,6 +150,7 @@ def _start(seen: Seen) -> Tally:
         cause=seen.cause,
         ended=seen.ended,
         at_least=seen.at_least,
+        may_stall=seen.may_stall,
     )
 
 

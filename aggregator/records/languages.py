@@ -18,6 +18,7 @@ _EXTENSIONS = {
     "other": "dart ex exs erl lua pl pm ps1",
 }
 _SDKS = {language: language for language in _EXTENSIONS} | {"cocoa": "native"}
+_SERVER_SDKS = ("node", "bun", "deno", "cloudflare")
 _CRASHES = ("SIG", "EXC_", "EXCEPTION_")
 
 
@@ -32,6 +33,17 @@ def language_of(record: ErrorRecord) -> str:
     if sdk[0] == "sentry" and sdk[1:] and sdk[1] in _SDKS:
         return _SDKS[sdk[1]]
     return next(filter(None, (_guess(frame, record.type_name) for frame in frames)), PYTHON)
+
+
+def is_from_visitor(record: ErrorRecord) -> bool:
+    """Whether a JavaScript SDK in a browser or an app sent the record.
+
+    The SDK of a framework such as Next.js has one name on both sides, but only its server names a runtime.
+    """
+    sdk = str(record.context.get("library")).partition(" ")[0]
+    if not sdk.startswith("sentry.javascript.") or sdk.endswith(_SERVER_SDKS):
+        return False
+    return sdk.endswith(".browser") or record.context.get("runtime", "browser") == "browser"
 
 
 def _guess(frame: Frame, type_name: str) -> str:

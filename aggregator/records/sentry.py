@@ -435,13 +435,14 @@ def _add_class(function: str, frame: Map) -> str:
 def _read_context(event: Map) -> dict[str, Any]:
     contexts = dict(islice(as_map(event.get("contexts")).items(), limits.CONTEXT_ITEMS))
     is_url = as_map(event.get("transaction_info")).get("source") == "url"
+    runtime = contexts.get("runtime") or (event.get("platform") == "node" and {"name": "node"})
     context: dict[str, Any] = {
         "host": as_text(event.get("server_name")),
         "request": _read_request(event),
         "task": _read_task(event),
         "transaction": as_long_text(event.get("transaction")),
         "transaction_source": is_url and "url",
-        "runtime": _name_with_version(contexts.get("runtime")),
+        "runtime": _name_with_version(runtime),
         "platform": _name_with_version(contexts.get("os")),
         "library": _name_with_version(event.get("sdk")),
         "tags": tags_of(event),

@@ -27,6 +27,7 @@ from aggregator.grouping.probes import find_freedom
 from aggregator.machines.faults import may_be_evidence
 from aggregator.machines.wordings import FaultKind, match_wording
 from aggregator.records.fields import as_map, as_text
+from aggregator.records.languages import is_from_visitor
 from aggregator.records.record import BadRecord, ErrorRecord, complete, decode_as_sent
 from aggregator.records.severity import severity_of
 from aggregator.signature.cause import find_cause
@@ -279,6 +280,7 @@ class KnownErrors:
             cause=cause.hash,
             ended=record.ended,
             at_least=record.at_least,
+            may_stall=record.at_least and not is_from_visitor(record),
         )
         reservoir = self._reservoir_of((signed.name, template.service, user))
         has_variables = any(each.variables for raised in record.exceptions for each in raised.frames)

@@ -80,6 +80,7 @@ def _subtract(tally: Tally, before: Offered) -> Iterator[Seen]:
             cause=tally.cause,
             ended=tally.ended,
             at_least=tally.at_least,
+            may_stall=tally.may_stall,
         )
         releases -= Counter({release: count})
         environments -= Counter({environment: count})

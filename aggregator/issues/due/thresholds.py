@@ -89,15 +89,18 @@ def find_usual_threshold(
     signatures: Sequence[str], total: Total | Brief, known: Knowledge, policy: Policy
 ) -> int:
     """The threshold without rules. It is 1 for a scheduled job that could never reach the configured one."""
-    configured = threshold_for(total, policy)
+    errors = map(known.ledger.summaries.get, signatures)
+    may_stall = total.at_least and any(each and each.may_stall for each in errors)
+    configured = threshold_for(total, policy, may_stall=may_stall)
     return 1 if is_from_rare_job(signatures, total, configured, known) else configured
 
 
-def threshold_for(total: Total | Brief, policy: Policy) -> int:
+def threshold_for(total: Total | Brief, policy: Policy, *, may_stall: bool = False) -> int:
     """The lowest threshold that is set for the error's severity or for any of its services.
 
     The general threshold also applies if the severity and at least one service have no threshold of their own.
-    Its default is 1 if a sender drops repeats, because the count may then never grow.
+    It is always 1 if a server drops repeats (`may_stall`), because the count may then never grow. In a browser, each
+    visitor adds to the count, so only the default is 1.
     """
     own = [policy.by_service[service] for service in total.services if service in policy.by_service]
     if not own and any(service in policy.ci for service in total.services):
@@ -106,5 +109,6 @@ def threshold_for(total: Total | Brief, policy: Policy) -> int:
     if severity in policy.by_severity:
         own.append(policy.by_severity[severity])
     elif sum(total.services.get(service, 0) for service in policy.by_service) < total.count:
-        own.append(1 if total.at_least and not policy.is_threshold_set else policy.threshold)
+        needs_one = may_stall or (total.at_least and not policy.is_threshold_set)
+        own.append(1 if needs_one else policy.threshold)
     return max(1, min(own, default=policy.threshold))

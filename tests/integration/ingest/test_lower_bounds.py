@@ -2,14 +2,16 @@
 
 import pytest
 from msgspec import msgpack
+from msgspec.structs import replace
 
 from aggregator.base.steps import finish
 from aggregator.counts.sums import Sum, WindowSums, as_sum
 from aggregator.counts.tally import Tally
-from aggregator.issues.due.thresholds import threshold_for
+from aggregator.issues.due.thresholds import find_usual_threshold, threshold_for
 from aggregator.issues.due.verdict import judge
 from aggregator.knowledge.totals import Policy, known_total
 from aggregator.notify.events import Event, describe
+from aggregator.records.languages import is_from_visitor
 from aggregator.records.sentry import read_event
 from node.api.queries import Queries
 from node.api.words.markdown import error_markdown
@@ -58,12 +60,39 @@ def test_only_the_dedupe_of_javascript_marks_a_record(sdk, expected):
         ("thresholds = { low = 4 }", 1),
     ],
 )
-async def test_only_the_default_threshold_is_lowered(line, expected, tmp_path):
+async def test_a_browser_lowers_only_the_default_threshold(line, expected, tmp_path):
     (path := tmp_path / "config.toml").write_text(f"[bundle]\n{line}\n")
     node = await Counted(FakeClock(NOON)).start()
     await node.hear("a", at_least=True, service="web", severity=1)
     policy = LiveSettings(load(path, {}), {}).policy
     assert threshold_for(node.known.ledger.brief([name(1)]), policy) == expected
+
+
+@pytest.mark.parametrize(
+    ("sdk", "more", "expected"),
+    [
+        ("node", {}, False),
+        ("nextjs", {"platform": "node"}, False),
+        ("nextjs", {"platform": "javascript", "contexts": {"runtime": {"name": "vercel-edge"}}}, False),
+        ("nextjs", {"platform": "javascript"}, True),
+        ("browser", {"platform": "javascript"}, True),
+        ("react-native", {"platform": "javascript"}, True),
+    ],
+)
+def test_a_server_is_told_from_a_browser(sdk, more, expected):
+    record = read_event({"message": "failed", "sdk": {"name": f"sentry.javascript.{sdk}"}, **more})
+    assert is_from_visitor(record) is expected
+
+
+async def test_a_server_ignores_the_general_threshold_but_not_that_of_its_service():
+    node = await Counted(FakeClock(NOON)).start()
+    await node.hear("a", at_least=True, may_stall=True, service="web")
+    raised = Policy(threshold=50, is_threshold_set=True)
+    for _ in range(2):
+        total = node.known.ledger.brief([name(1)])
+        for policy, expected in ((raised, 1), (replace(raised, by_service={"web": 5}), 5)):
+            assert find_usual_threshold([name(1)], total, node.known, policy) == expected
+        await node.start()
 
 
 def test_issue_and_notification_say_at_least():
@@ -113,7 +142,7 @@ def test_a_sum_of_an_earlier_release_continues_with_marked_pages():
     sums = WindowSums(900, [(old, {7: 1})])
     sums.add(tally(1, 2, at_least=True), 7, before)
     assert [(each.count, each.at_least) for each, _ in sums.parts()] == [(2, True)]
-    assert msgpack.decode(msgpack.encode(as_sum(before, 900))) == [*stored, True]
+    assert msgpack.decode(msgpack.encode(as_sum(before, 900))) == [*stored, True, False]
     assert Tally.__struct_fields__.index("at_least") == 16
 
 

@@ -110,8 +110,14 @@ def is_bare_number(given: object) -> bool:
 
 
 def seconds_since(text: str, now: float) -> float:
-    """How long ago `7d`, `yesterday` or `2026-12-26` is. Raises `BadTimeError`."""
-    return _read_distance(text, now, BACK)
+    """How long ago `7d`, `yesterday` or `2026-12-26` is. Raises `BadTimeError`.
+
+    A bare number means seconds. It is refused below a minute, because whoever types `7` means days.
+    """
+    seconds = _read_distance(text, now, BACK)
+    if seconds < MINUTE and is_bare_number(_tidy(text, BACK)):
+        raise BadTimeError(f"this number needs a unit: did you mean {seconds:g}d?")
+    return seconds
 
 
 def seconds_until(text: str, now: float) -> float:

@@ -29,3 +29,5 @@ def test_error_is_found_by_date_shown_exactly_and_muted_until_a_date(start):
     assert rfc3339(node.cli("mute", name, "--until", day)["value"]["ends"]).startswith(f"{day}T00:")
     assert node.run_cli("mute", name, "--until", "31.12").returncode == 2
     assert "--since '2 days'" in node.run_cli("errors", "--since", "2", "days").stderr
+    refused = node.run_cli("errors", "--since", "7")
+    assert (refused.returncode, "did you mean 7d?" in refused.stderr) == (1, True)

@@ -1,4 +1,7 @@
-"""Every duration that release 0.2.0 accepted keeps its meaning. The tables are the two grammars of that release."""
+"""Every duration that release 0.2.0 accepted keeps its meaning, but `--since 7` is refused.
+
+The tables are the two grammars of that release.
+"""
 
 import math
 from itertools import product
@@ -50,7 +53,11 @@ def test_settings_options_and_searches_keep_their_meaning():
     ):
         if 0.001 <= seconds <= 366 * DAY:
             assert Duration(f" {text} ") == seconds, text  # settings
-            assert seconds_since(f" {text} ", NOW) == seconds, text  # --since, HTTP, page, MCP
+            if text in OPTION_NUMBERS and seconds < 60:
+                with pytest.raises(BadTimeError, match=f"did you mean {seconds:g}d"):
+                    seconds_since(f" {text} ", NOW)
+            else:
+                assert seconds_since(f" {text} ", NOW) == seconds, text  # --since, HTTP, page, MCP
             assert seconds_until(f" {text} ", NOW) == seconds, text  # --for, --expires
         if 1 <= seconds <= DAY:
             assert parse_window(text) == int(seconds), text

@@ -83,4 +83,4 @@ class CallerJudge:
 
 
 def _is_known(first: FirstSeen, parts: list[Part], baseline: Baseline) -> bool:
-    return Origin(first.release, frozenset(list_releases(parts))).is_known(baseline)
+    return Origin(first, frozenset(list_releases(parts))).is_known(baseline)

@@ -9,6 +9,7 @@ from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import Part, Scope, parts_of
 from aggregator.knowledge.deploys.baseline import Baseline
 from aggregator.knowledge.deploys.releases import UNNAMED
+from aggregator.knowledge.first_seen import FirstSeen
 from aggregator.knowledge.totals import Knowledge, signatures_of
 from aggregator.state.lookups import rules_of
 
@@ -33,13 +34,14 @@ class Counted(NamedTuple):
 class Origin(NamedTuple):
     """The releases in which one service had an error. `UNNAMED` stands for occurrences without a release."""
 
-    first: str
+    first: FirstSeen
     releases: frozenset[str]
 
     def is_known(self, baseline: Baseline) -> bool:
-        return baseline.makes_known(self.first) or any(
-            baseline.makes_known(name) for name in self.releases if name != OTHER
-        )
+        names = {self.first.release, *self.releases} - {OTHER}
+        if self.first.at >= baseline.unnamed_before:
+            names.discard(UNNAMED)
+        return any(map(baseline.makes_known, names))
 
 
 class ReleaseCounter:

@@ -10,7 +10,7 @@ from starlette.responses import RedirectResponse, Response
 from aggregator.base.text import rfc3339
 from aggregator.base.times import DAY
 from node.api.client import Client, Refused
-from node.api.schemas.releases import ReleaseFilter, ReleaseRow
+from node.api.schemas.releases import ReleaseFilter, ReleaseList, ReleaseRow
 from node.web.render import View, link
 
 LATEST_RELEASES = 3  # The page of errors names this many.
@@ -38,12 +38,13 @@ def latest_releases(node: Client, request: Request) -> View:
 
     The tile loads after the list of errors, because judging the releases takes much longer than the list.
     """
-    rows: list[ReleaseRow] = []
+    listed = ReleaseList([])
     with contextlib.suppress(Refused):  # The running node is older.
-        rows = node.releases(msgspec.structs.replace(_read_release_filter(request), limit=1)).releases
+        listed = node.releases(msgspec.structs.replace(_read_release_filter(request), limit=1))
     yesterday = rfc3339(time.time() - DAY)
 
     def rank(row: ReleaseRow) -> tuple[int, str]:
         return row.new + row.returned + row.rising if row.first_seen > yesterday else 0, row.first_seen
 
-    return View("latest_releases", {"releases": sorted(rows, key=rank, reverse=True)[:LATEST_RELEASES]})
+    rows = sorted(listed.releases, key=rank, reverse=True)[:LATEST_RELEASES]
+    return View("latest_releases", {"releases": rows, "is_ready": listed.is_ready})

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from aggregator.base.times import DAY
+from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.release_names import read_release
 from aggregator.counts.tally import ServiceFilter
 from aggregator.knowledge.deploys.deployments import Deployment, Deployments
@@ -42,10 +43,13 @@ class Baseline(NamedTuple):
     later: frozenset[
         str
     ]  # The releases with these keys, including the checked one, make no error known.
-    is_named: bool = False  # Otherwise it is the default.
+    is_named: bool  # Otherwise it is the default.
+    # An occurrence without a release may be a developer's run of the new code. So it makes an error known only if the
+    # error began before this time: before the service named any release, or before the counts by release begin.
+    unnamed_before: float
 
     def makes_known(self, release: str) -> bool:
-        """Whether an occurrence in this release makes an error known. An occurrence without a release does."""
+        """Whether this release is the baseline or older. Occurrences without a release count as older."""
         return read_release(release).key not in self.later
 
 
@@ -64,7 +68,9 @@ def choose_baseline(
     if deployments and own:
         later |= _list_unshipped(read_release(name).key, own[-1].runs, deployments.everywhere)
         later |= _list_rolled_back(read_release(name).key, own[-1].runs)
-    return Baseline(name, frozenset(later), is_named=named is not None)
+    named_since = min(each.first for each in order.releases)
+    unnamed_before = max(named_since, checked.first - KEPT_DAYS * DAY)
+    return Baseline(name, frozenset(later), named is not None, unnamed_before)
 
 
 def find_release_before(group: str, release: str, known: Knowledge, services: ServiceFilter) -> str:

@@ -3,19 +3,23 @@
 A check without an environment does not say which deploy it means, and a release that runs in staging must not hide a
 canary that has died in production. So the release is expected in production. If no environment has such a name, it is
 expected in every environment that the deploy may concern.
+
+A release that replaces a server must run, whereas a batch job's next run may be hours away. No program says which of
+the two it is, so the runs of the service's other releases have to tell.
 """
 
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-from aggregator.base.times import DAY
+from aggregator.base.times import DAY, HOUR
 from aggregator.counts.release_names import read_release
 from aggregator.counts.sightings import Sighting
 from aggregator.knowledge.deploys.release_order import Release, ReleaseOrder
 from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
 
 IN_USE = DAY  # An environment is in use for this long after a release last ran there.
+PAUSE = 1_800  # A deploy may stop a server this many seconds before it starts the next release.
 
 
 class RunState(StrEnum):
@@ -56,6 +60,24 @@ class Deployment(NamedTuple):
         newer = (each for each in self.runs.releases if each.first_start > self.started.first_start)
         return any(each.is_running(now) for each in newer)
 
+    def is_replaced(self, now: float) -> bool:
+        """Whether a newer release runs in its environment, or has run there after it."""
+        own = self.started
+        newer = (each for each in self.runs.releases if each.first_start > own.first_start)
+        return any(each.is_running(now) or each.run.last_seen > own.run.last_seen for each in newer)
+
+    def is_server(self, deployed_at: float, now: float) -> bool:
+        """Whether it still runs, ran until the deploy, or ran for longer than most batch jobs do."""
+        run = self.started.run
+        if self.started.is_running(now):
+            return not self.started.is_intermittent
+        if run.brief_runs:
+            return False
+        # A nightly job may take hours, but it starts again and again.
+        has_run_before = run.since > self.started.first_start + PAUSE
+        is_long = run.last_seen - run.since >= (DAY / 2 if has_run_before else HOUR)
+        return is_long or run.last_seen >= deployed_at - PAUSE
+
     def list_replaced(self) -> Iterator[str]:
         """The release that it replaced, then the release that this one replaced, and so on."""
         replaced = {each.name: each.replaces for each in self.runs.releases}
@@ -84,6 +106,37 @@ class Deployments:
         """Like `find`. `exec` may announce `2.5.0` while the SDK of its program reports `2.5.0+41`."""
         release = read_release(name)
         return self._by_key.get(release.key) or self._by_key.get(release.bare_version, [])
+
+    def find_announced(self, release: Release, order: ReleaseOrder) -> Release:
+        """The announced spelling of a release, such as `2.5.0` for an SDK's `2.5.0+41`, or else the release itself."""
+        if self.find(release):
+            return release
+        alone = ReleaseOrder([Sighting(release.service, release.name, release.first, release.last)])
+        names = (each.started.name for each in reversed(self._selected))
+        return next(filter(None, (order.find(name) for name in names if alone.select(name))), release)
+
+    def must_run(self, release: Release | None, order: ReleaseOrder, waited: float) -> bool:
+        """Whether a release replaces a server, and has not been replaced itself. None stands for an unseen release."""
+        own = self.find(release) if release else []
+        others = [each for each in self._selected if each not in own]
+        # In a new or mistyped environment, the other environments show what kind of program the service is.
+        others = _prefer_production(others or [each for each in self.everywhere if each not in own])
+        own = _prefer_production(own)
+        if release and self._is_replaced(release, own, others):
+            return False
+        deployed_at = min([self._now - waited, *(each.started.run.since for each in own[-1:])])
+        periods = [(each.started.first_start, each.started.run.last_seen) for each in others]
+        periods += [(each.first, each.last) for each in order.releases if each != release]
+        servers = (each for each in others if each.is_server(deployed_at, self._now))
+        return any(not _has_gone_on(periods, each.started.run.last_seen) for each in servers)
+
+    def _is_replaced(self, release: Release, own: list[Deployment], others: list[Deployment]) -> bool:
+        """A release that only staging has replaced may be on its way to production, so `others` must be newer, too."""
+        own = own or [
+            each for each in self.everywhere if read_release(each.started.name).key == release.key
+        ]
+        has_successor = any(each.started.first_start > release.first for each in others)
+        return has_successor and all(each.is_replaced(self._now) for each in own)
 
     def find_last_seen(self, release: Release) -> float:
         """The last time at which a release is known to have run or failed."""
@@ -149,6 +202,19 @@ class Deployments:
     def _combine(self, deployments: Sequence[Deployment], waited: float = 0.0) -> RunState:
         states = {each.read_state(self._now, waited) for each in deployments}
         return next((each for each in RunState if each in states), RunState.UNKNOWN)
+
+
+def _has_gone_on(periods: Sequence[tuple[float, float]], stopped_at: float) -> bool:
+    """Whether a service has worked for a day without its server, so it has become a job or no longer announces itself.
+
+    Each period has the first and last sign of a release. A few failed attempts to deploy span less than a day.
+    """
+    later = [(max(first, stopped_at), last) for first, last in periods if last > stopped_at + PAUSE]
+    return bool(later) and max(last for _, last in later) - min(first for first, _ in later) > DAY
+
+
+def _prefer_production(deployments: list[Deployment]) -> list[Deployment]:
+    return [each for each in deployments if _is_production(each.runs.environment)] or deployments
 
 
 def _is_production(environment: str) -> bool:

@@ -1,5 +1,5 @@
 """The answers for `aggregator releases`. Begin with `queries`.
 
 `readiness` says whether this node knows enough for a verdict, and `doubts` whether the counts show enough.
-`running` explains `--expect-running`, and `waiting` serves `--wait`. `returns` records where fixed errors came back.
+`running` checks that the release runs, and `waiting` serves `--wait`. `returns` records where fixed errors came back.
 """

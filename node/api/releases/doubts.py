@@ -9,9 +9,10 @@ from aggregator.base.times import HOUR
 from aggregator.counts.catalog import Entry
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.writer import OVERFLOW_NAME
-from aggregator.releases.groups import HELD, Changes, ErrorInRelease
+from aggregator.releases.groups import HELD, Changes, ErrorInRelease, ReleaseReview
 from aggregator.releases.outages import OutageInRelease
 from node.api.words.answers import NAME
+from node.api.words.releases import name_nearest
 
 _OVERFLOW = (
     "A node had too many different errors in the last hour and counted some together, so a new error may be hidden. "
@@ -77,6 +78,22 @@ def doubt_spelling(entries: Sequence[Entry], service: str, environment: str) -> 
     if None in selected:  # One error has too many environments to list them.
         return []
     return _doubt_name("environment", environment, {name for each in selected for name in each or ()})
+
+
+def doubt_service(review: ReleaseReview, service: str) -> list[str]:
+    """A service that no program has reported may be mistyped. An empty name is unknown only to an empty fleet."""
+    if service in review.orders:
+        return []
+    sources = {entry.sources for entry in review.entries}
+    known = {*review.orders, *(name for each in sources for name in each.services)}
+    if not service:
+        return [] if known else ["No program has reported a start or an error to this fleet yet."]
+    if service in known:
+        return []
+    unknown = f"No program has reported a start or an error as the service {service}."
+    return _doubt_name("service", service, known) or [
+        f"{unknown} {name_nearest(service, known)}".strip()
+    ]
 
 
 def _doubt_name(kind: str, name: str, known: Collection[str]) -> list[str]:

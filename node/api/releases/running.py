@@ -1,6 +1,12 @@
-"""The signs that a release does not run steadily. They are doubts with `--expect-running`, and otherwise warnings."""
+"""The signs that a release does not run steadily.
 
-from collections.abc import Iterable, Iterator, Mapping
+They are doubts if the release must run, because it replaces a server or because of `--expect-running`. Otherwise they
+are warnings.
+"""
+
+import heapq
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from aggregator.base.text import join_with_and
 from aggregator.counts.release_names import is_same_release
@@ -9,7 +15,9 @@ from aggregator.knowledge.deploys.release_order import Release
 from aggregator.releases.groups import Changes, ReleaseReview
 from node.api.schemas.releases import ErrorElsewhere, ReleaseFilter
 from node.api.words.answers import NAME
-from node.api.words.releases import name_version
+from node.api.words.releases import name_nearest, name_version
+
+COMPARED = 200  # An unknown name is compared with this many of the latest releases.
 
 _PROBLEMS = {
     RunState.UNKNOWN: "{release} has not announced a start{where}.",
@@ -19,40 +27,64 @@ _PROBLEMS = {
 }
 _REQUIREMENTS = (
     "It may have failed to start, or a name may differ from what the program reports. "
-    "--expect-running needs a program that calls `aggregator.install()` and can write to its node's spool, "
-    "and version 0.16.0 or later of the library and the nodes. "
+    "To announce its start, a program must call `aggregator.install()` and be able to write to its node's spool. "
     "If the program uses an SDK, start it with `aggregator exec`, and set AGGREGATOR_SERVICE, "
     "AGGREGATOR_RELEASE and AGGREGATOR_ENVIRONMENT to the names that the SDK reports."
 )
+_REPLACES_SERVER = "It must run, because it replaces a long-running program."
+_MAY_REPLACE_SERVER = (
+    "It must run, because it may replace a long-running program. "
+    "If its program is a batch job or uses only an SDK, pass --service."
+)
 
 
-def list_run_problems(
-    review: ReleaseReview,
-    name: str,
-    service: str,
-    changes: Mapping[Release, Changes],
-    wanted: ReleaseFilter,
-) -> list[str]:
-    """`changes` has the releases that `name` selects. An empty `service` means that the user has named none."""
+class RunCheck(NamedTuple):
+    problems: Sequence[str] = ()
+    must_run: bool = False
+    has_started: bool = True  # It has announced a start in every environment in which it is expected.
 
-    def is_watched(service: str) -> bool:
-        return wanted.expect_running or bool(review.deployments_of(service).everywhere)
+    @property
+    def doubts(self) -> Sequence[str]:
+        return self.problems if self.must_run else ()
 
-    if not changes:
-        services = [service] if service else list(review.orders) or [""]
-        return [_explain_absence(name, service, wanted)] if all(map(is_watched, services)) else []
-    problems: list[str] = []
-    announced = [each for each in changes if review.deployments_of(each.service).find(each)]
-    for release, found in changes.items():
-        if not is_watched(release.service):
-            continue
-        is_alias = release not in announced and any(
-            each.service == release.service for each in announced
-        )
-        if not is_alias:
-            problems += _explain_states(review, release, wanted)
-        problems += _explain_crash(found, wanted.min_count)
-    return problems
+
+def check_seen(
+    review: ReleaseReview, release: Release, changes: Changes, wanted: ReleaseFilter
+) -> RunCheck:
+    """The check of a release that has started or failed somewhere."""
+    deployments, order = review.deployments_of(release.service), review.orders[release.service]
+    if not wanted.expect_running and not deployments.everywhere:
+        return RunCheck()
+    baseline = review.find_baseline(release)
+    against = order.find(baseline.name) if baseline.is_named else None
+    release = deployments.find_announced(release, order)
+    must_run = wanted.expect_running or deployments.must_run(release, order, wanted.waited)
+    states = deployments.read_expected_states(release, against, wanted.waited)
+    problems = _explain_states(review, release, states, wanted)
+    if problems and must_run and not wanted.expect_running:
+        problems.insert(1, _REPLACES_SERVER)
+    problems = [" ".join(problems)] if problems else []
+    has_started = bool(states) and RunState.UNKNOWN not in states.values()
+    return RunCheck([*problems, *_explain_crash(changes, wanted.min_count)], must_run, has_started)
+
+
+def check_unseen(review: ReleaseReview, name: str, service: str, wanted: ReleaseFilter) -> RunCheck:
+    """The check of a name that no program has reported. Without a `service`, it may be a release of any service."""
+    orders = {key: order for key, order in review.orders.items() if service in ("", key)}
+    problems = [_format_problem(RunState.UNKNOWN, name, service, wanted.environment)]
+    if not wanted.expect_running:
+        deployments = {key: review.deployments_of(key) for key in orders}
+        if not any(each.must_run(None, orders[key], wanted.waited) for key, each in deployments.items()):
+            is_watched = orders and all(each.everywhere for each in deployments.values())
+            return RunCheck(problems if is_watched else (), has_started=False)
+        problems.append(_REPLACES_SERVER if service or len(orders) == 1 else _MAY_REPLACE_SERVER)
+    releases = (each for order in orders.values() for each in order.releases)
+    latest = heapq.nlargest(COMPARED, releases, key=lambda each: each.first)
+    problems += [
+        name_nearest(name_version(name, service), {name_version(each.name, service) for each in latest}),
+        _REQUIREMENTS,
+    ]
+    return RunCheck([" ".join(filter(None, problems))], must_run=True, has_started=False)
 
 
 def explain_strays(name: str, elsewhere: Iterable[ErrorElsewhere]) -> list[str]:
@@ -65,18 +97,18 @@ def explain_strays(name: str, elsewhere: Iterable[ErrorElsewhere]) -> list[str]:
     ][:1]
 
 
-def _explain_states(review: ReleaseReview, release: Release, wanted: ReleaseFilter) -> list[str]:
-    baseline = review.find_baseline(release)
-    against = review.orders[release.service].find(baseline.name) if baseline.is_named else None
+def _explain_states(
+    review: ReleaseReview, release: Release, states: dict[str, RunState], wanted: ReleaseFilter
+) -> list[str]:
     deployments = review.deployments_of(release.service)
-    states = deployments.read_expected_states(release, against, wanted.waited)
     if not states:
         known = {each.runs.environment for each in deployments.everywhere}
         if known and wanted.environment and wanted.environment not in known:
             return [
                 f"The service has not announced a start in {wanted.environment}, only in {_join(known)}."
             ]
-        return [_explain_absence(release.name, release.service, wanted)]
+        problem = _format_problem(RunState.UNKNOWN, release.name, release.service, wanted.environment)
+        return [problem, _REQUIREMENTS] if wanted.expect_running else [problem]
     problems = [
         _format_problem(state, release.name, release.service, environment)
         for environment, state in states.items()
@@ -87,16 +119,11 @@ def _explain_states(review: ReleaseReview, release: Release, wanted: ReleaseFilt
         problems.append(
             f"The service has run in {_join(environments)}. To choose one, pass --environment."
         )
-    return [" ".join(problems)] if problems else []
+    return problems
 
 
 def _join(environments: Iterable[str]) -> str:
     return join_with_and([each or "an unnamed environment" for each in sorted(environments)])
-
-
-def _explain_absence(name: str, service: str, wanted: ReleaseFilter) -> str:
-    problem = _format_problem(RunState.UNKNOWN, name, service, wanted.environment)
-    return f"{problem} {_REQUIREMENTS}" if wanted.expect_running else problem
 
 
 def _explain_crash(changes: Changes, least: int) -> Iterator[str]:

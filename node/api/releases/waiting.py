@@ -4,7 +4,7 @@ The node remembers nothing about a wait, because it may restart meanwhile. Inste
 command has waited, and which full nodes were reachable at first.
 """
 
-import heapq
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from aggregator.base.steps import Slowly
@@ -56,26 +56,28 @@ def list_errors_elsewhere(
 ) -> Slowly[list[ErrorElsewhere]]:
     """The most frequent errors that first appeared after `since`, apart from the errors in `changes`.
 
-    `environment` is the environment that the check has named, if any.
+    The callers of one bug share a row. `environment` is the environment that the check has named, if any.
     """
     own = {group for each in changes.values() for group in each.groups}
     recent = yield from keep(entries, lambda entry: entry.first >= since)
     others = yield from keep(recent, lambda entry: canonical(known.shared, entry.group) not in own)
-    counted: list[tuple[Entry, int]] = []
+    bugs: dict[str, list[tuple[Entry, int]]] = {}  # by canonical group
     for entry in others:
         yield
         if count := _count_without_excluded(entry, known, environment):
-            counted.append((entry, count))
+            bugs.setdefault(canonical(known.shared, entry.group), []).append((entry, count))
+    totals = Counter({group: sum(count for _, count in members) for group, members in bugs.items()})
     rows: list[ErrorElsewhere] = []
-    for entry, count in heapq.nlargest(LISTED, counted, key=lambda pair: pair[1]):
-        outline = yield from known_outline(canonical(known.shared, entry.group), known)
+    for group, count in totals.most_common(LISTED):
+        members = sorted((entry for entry, _ in bugs[group]), key=lambda entry: entry.first)
+        outline = yield from known_outline(group, known)
         rows.append(
             ErrorElsewhere(
-                name=entry.signature,
+                name=members[0].signature,
                 title=outline.title if outline else "",
                 count=count,
-                services=sorted(entry.sources.services - {""}),
-                first_release=entry.first_release,
+                services=sorted({name for each in members for name in each.sources.services} - {""}),
+                first_release=members[0].first_release,
             )
         )
     return rows

@@ -16,7 +16,7 @@ class ReleaseFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     min_count: Annotated[int, msgspec.Meta(ge=1)] = 1  # A rarer error does not count against a release.
     brief: bool = False  # The verdict is for a deploy: it omits known errors, and warns if the release has stopped.
     against: str = ""  # This release is the baseline of the verdict. The list always uses the default.
-    expect_running: bool = False  # There is no verdict unless the release runs.
+    expect_running: bool = False  # The release must run even if it replaces no server.
     waited: Annotated[float, msgspec.Meta(ge=0)] = 0.0  # The caller has watched for this many seconds.
     earlier_nodes: str = ""  # These were the `reachable_nodes` when the wait began, separated by spaces.
 
@@ -46,6 +46,8 @@ class ReleaseRow(msgspec.Struct, frozen=True, kw_only=True):
 class ReleaseList(msgspec.Struct, frozen=True):
     releases: list[ReleaseRow]  # They are sorted by service, and then the newest comes first.
     warnings: list[str] = []
+    is_ready: bool = True  # Otherwise the node knows too little for any verdict, and a warning says why.
+    omitted: dict[str, int] = {}  # Each service has this many recent releases beyond the limit.
 
 
 class ReleaseError(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,9 +69,10 @@ class ReleaseError(msgspec.Struct, frozen=True, kw_only=True):
     same_title: str = ""  # This known error has the title of a new error.
     peak: int = 0  # A rising error occurred this often in the release's busiest 15 minutes.
     usual_peak: int = 0  # It occurred this often in the busiest 15 minutes or day of older releases.
-    # If the row counts only one caller of a joined bug, these are that caller's function and the name of the bug.
+    # If the row counts only some callers of a joined bug, these are the main caller's function and the bug's name.
     caller: str = ""
     caller_of: str = ""
+    further_callers: list[str] = []  # These are the functions of the other callers that the row counts.
     bug_muted: bool = False  # The bug was already muted or declined when the caller was added to it.
 
 
@@ -119,5 +122,6 @@ class ReleaseVerdict(msgspec.Struct, frozen=True, kw_only=True):
         str
     ] = []  # These are the reasons why the counts allow no verdict. A failure overrides them.
     expect_running: bool = False  # It repeats the request.
+    awaits_start: bool = False  # There is no verdict until the release announces its start.
     reachable_nodes: list[str] = []  # These are the peer ids of other full nodes.
     elsewhere: list[ErrorElsewhere] = []  # These errors do not change the verdict.

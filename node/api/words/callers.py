@@ -3,11 +3,13 @@
 from collections import Counter
 from collections.abc import Sequence
 
+from aggregator.base.text import join_with_and
 from node.api.schemas.errors import CallerRow
 from node.api.schemas.releases import ReleaseError
 from node.api.words.answers import NAME
 
 SHOWN = 20  # A list names this many callers.
+_NAMED = 4  # A sentence names this many further callers.
 EXPLANATION = "they fail alike in one function, so they count as one error"
 
 MUTED_BEFORE = (
@@ -41,5 +43,9 @@ def explain_split(ended: int, *, has_joins: bool) -> list[str]:
 
 def describe_judged_caller(error: ReleaseError) -> str:
     """An example is `views.pay, a new caller of the known bug s1-4765a61f`."""
-    change = "rising" if error.peak else "new"
-    return f"{error.caller}, a {change} caller of the known bug {error.caller_of[:NAME]}"
+    change, bug = "rising" if error.peak else "new", error.caller_of[:NAME]
+    if further := error.further_callers:
+        more = [f"{len(further[_NAMED:]):,} more"] if further[_NAMED:] else []
+        names = join_with_and([error.caller, *further[:_NAMED], *more])
+        return f"{names}, {change} callers of the known bug {bug}"
+    return f"{error.caller}, a {change} caller of the known bug {bug}"

@@ -1,5 +1,8 @@
 """The verdict on a release in words for people. The command line and the web page share them."""
 
+from collections.abc import Iterable
+from difflib import get_close_matches
+
 from aggregator.base.text import join_with_and, plural
 from aggregator.counts.release_names import shorten_release
 from node.api.schemas.releases import ErrorGroup, ReleaseError, ReleaseRow, ServiceRelease
@@ -27,6 +30,13 @@ def name_version(release: str, service: str) -> str:
     return name.removeprefix(f"{service}@") if service else name
 
 
+def name_nearest(name: str, known: Iterable[str]) -> str:
+    """Such as `The nearest names are 1.1 and 1.0.` It is empty if no name is known."""
+    nearest = get_close_matches(name, sorted(filter(None, known)), cutoff=0)
+    verb = "name is" if len(nearest) == 1 else "names are"
+    return f"The nearest {verb} {join_with_and(nearest)}." if nearest else ""
+
+
 def name_release(row: ReleaseRow) -> str:
     """The service and the release, such as `shop 2.5.0`."""
     return f"{row.service} {name_version(row.name, row.service)}".strip()
@@ -47,6 +57,19 @@ def describe_changes(row: ReleaseRow) -> str:
         return "no new, returned or rising errors"
     (count, kind), *others = (each for each in counts if each[0])
     return ", ".join([plural(count, f"{kind} error"), *(f"{count:,} {kind}" for count, kind in others)])
+
+
+def explain_empty_list(service: str) -> str:
+    return (
+        f"No program of the service {service} has named a release in the last 30 days."
+        if service
+        else NO_RELEASES
+    )
+
+
+def describe_omitted(count: int, service: str) -> str:
+    where = f" of {service}" if service else ""
+    return f"The list omits {plural(count, 'older release')}{where}."
 
 
 def describe_state(row: ReleaseRow) -> str:

@@ -1,6 +1,6 @@
 """Tells an agent whether a release is worse, and whether one error still occurs in it.
 
-`releases check` passes a release that the fleet has never seen, because its caller has just deployed that release.
+`releases check` passes an unseen release of a batch job or an SDK, because its caller has just deployed that release.
 An agent may ask before any deploy, so it gets no verdict then.
 """
 

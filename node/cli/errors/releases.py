@@ -34,6 +34,7 @@ POLL = 1.0  # seconds between two questions of `--wait`
 # Some CI systems end a silent job, so `--wait` prints a line after this many seconds if it has no terminal.
 PROGRESS = 60.0
 RESTART = 60.0  # A wait lasts at most this many seconds longer if the node is restarting at its end.
+STARTUP = 15.0  # Even without `--wait`, a release has this many seconds to announce its start.
 LINE = 80  # characters
 SHOWN = 20  # A group prints this many errors.
 HINTS = 5  # A verdict explains this many errors that are callers, began elsewhere or have a namesake.
@@ -124,6 +125,7 @@ def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> Releas
                 found = ReleaseVerdict(release=name, passed=None, reason=str(error))
             is_starting = found.passed is None and not found.doubts
             end = seconds + min(seconds, RESTART) if is_starting else seconds
+            end = max(end, STARTUP) if found.awaits_start else end
             if found.passed is False or wanted.waited >= end:
                 return found
             left = max(began + end - time.monotonic(), 0.0)
@@ -159,7 +161,7 @@ def _fill(text: str) -> str:
 
 def _format_list(found: ReleaseList, service: str) -> str:
     if not found.releases and service:
-        return _fill(f"No program of the service {service} has named a release in the last 30 days.")
+        return _fill(words.explain_empty_list(service))
     if not found.releases:
         return f'{words.NO_RELEASES}\nTo name one: aggregator.install(release="1.0"), or AGGREGATOR_RELEASE=1.0'
     rows = [
@@ -177,6 +179,8 @@ def _format_list(found: ReleaseList, service: str) -> str:
     ]
     columns = "SERVICE", "RELEASE", "BASELINE", "FIRST SEEN", "NEW", "RETURNED", "RISING", "RUNNING"
     parts = [_fit_list(columns, rows)]
+    if found.omitted:
+        parts.append(_fill(words.describe_omitted(sum(found.omitted.values()), service)))
     if unclear := [
         words.name_release(row) for row in found.releases if row.doubts and not row.has_failed
     ]:
@@ -261,7 +265,7 @@ def _format_groups(found: ReleaseVerdict, service: str) -> str:
 def _format_unknown(found: ReleaseVerdict, service: str, verdict: str = "") -> str:
     names = ", ".join(found.known_releases)
     known = f"The latest releases are {names}." if names else words.NO_RELEASES
-    if found.expect_running:  # The reason has already said that the release is unknown.
+    if found.awaits_start:  # The reason has already said that the release is unknown.
         return _fill(known)
     baseline = f" {words.describe_baseline(found.baseline, service)}" if found.baseline else ""
     return f"{_fill(verdict + words.explain_unknown(found.release, service) + baseline)}\n{_fill(known)}"
@@ -302,7 +306,11 @@ def _format_hints(error: ReleaseError, service: str) -> str:
         else []
     )
     if error.caller:
-        lines.append(_fill(f"{name} is {describe_judged_caller(error)}."))
+        lines.append(
+            _fill(
+                f"{name} {'counts' if error.further_callers else 'is'} {describe_judged_caller(error)}."
+            )
+        )
     if error.bug_muted:
         lines += [_fill(MUTED_BEFORE), f"  aggregator mute {error.caller_of[:NAME]}"]
     if namesake:
@@ -318,7 +326,8 @@ def _format_errors(group: ErrorGroup, figures: tuple[str, ...] | None) -> str:
         cells = words.list_figures(each)
         if not figures:
             cells = cells[0], f"#{each.issue.number}" if each.issue else "-"
-        title = f"From {each.caller}: {each.title}" if each.caller else each.title
+        callers = f"{len(each.further_callers) + 1:,} callers" if each.further_callers else each.caller
+        title = f"From {callers}: {each.title}" if callers else each.title
         rows.append((each.name[:NAME], *cells, f"[{each.ignored}] {title}" if each.ignored else title))
     more = f"\nand {group.total - len(rows):,} more" if group.total > len(rows) else ""
     return table(("ERROR", *(figures or ("TIMES", "ISSUE")), "TITLE"), rows, "") + more

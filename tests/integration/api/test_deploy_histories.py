@@ -49,9 +49,9 @@ def fail(release, *errors, machine="web", **more):
     return step
 
 
-def outage(release, cause, *errors, **more):
+def outage(release, cause, *errors, machine="web", **more):
     async def step(shop):
-        await shop.run(release, more.get("service", "shop"), more.get("environment", ""))
+        await shop.run(release, more.get("service", "shop"), more.get("environment", ""), machine)
         await shop.fail_together(release, cause, *errors, **more)
 
     return step
@@ -92,7 +92,7 @@ GOOD = {
         ship_twenty_commits(), commit(19), commit(18), PASSES
     ),
     "the database fails during a canary": History(
-        [*runs("1.0", OLD), outage("1.1", DATABASE, count=200), outage("1.0", DATABASE, [16])],
+        [*runs("1.0", OLD), outage("1.1", DATABASE, count=200, machine="canary"), outage("1.0", DATABASE, [16])],
         "1.1", "1.0", PASSES,
     ),
     "the database fails for two services after the rollout": History(

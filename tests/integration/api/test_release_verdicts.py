@@ -220,7 +220,7 @@ async def test_an_overflow_gives_no_verdict_for_an_hour_unless_the_release_began
         ("1.1", {"environment": "production"}, None),
         ("1.2", {"service": "shop", "environment": "PRODUCTION"}, None),
         ("1.1", {"service": "shop", "environment": "Production"}, False),
-        ("1.1", {"service": "mail"}, True),
+        ("1.2", {"service": "shop"}, True),
     ],
 )
 async def test_a_name_in_the_wrong_letter_case_gives_no_verdict(shop, release, wanted, passed):

@@ -102,15 +102,17 @@ async def test_an_issue_that_is_older_than_the_counts_dates_its_error(shop):
 
 @pytest.mark.long
 @PAUSES
-async def test_an_error_that_an_older_release_or_none_also_has_is_not_new(shop, pause):
+async def test_an_older_release_makes_an_error_known_but_a_later_run_without_a_release_does_not(
+    shop, pause
+):
     await shop.fail("2.5.0", 1, 2, 3)
     await shop.wait(pause)
     await shop.fail("2.4.0", 1)
     await shop.fail("", 2)
     await shop.fail("2.5.0", 3)  # Otherwise it would look rolled back.
     await shop.fail("2.6.0", 3)
-    assert await shop.groups("2.5.0") == {"new": [3], "known": [1, 2]}
-    assert await shop.listed() == [("2.6.0", 0, 0), ("2.5.0", 1, 0), ("2.4.0", 1, 0)]
+    assert await shop.groups("2.5.0") == {"new": [2, 3], "known": [1]}
+    assert await shop.listed() == [("2.6.0", 0, 0), ("2.5.0", 2, 0), ("2.4.0", 1, 0)]
 
 
 async def test_merged_errors_go_by_their_oldest_member(shop):

@@ -61,6 +61,7 @@ async def test_a_release_that_never_started_or_has_stopped_gets_no_verdict_unles
 
 async def test_without_the_option_only_a_service_that_announces_gets_a_warning(shop):
     await shop.run(A)
+    await shop.run("")  # It was a batch job.
     await shop.fail(A, 1, service="mail")
     for service in ("shop", "mail"):
         verdict = await shop.judge(B, service=service, brief=True)

@@ -33,6 +33,22 @@ def test_a_wait_survives_a_restart_of_the_node(monkeypatch, tmp_path, down, code
     assert (requests[-1].waited, requests[-1].earlier_nodes) == (waited, "ann bob")
 
 
+@pytest.mark.parametrize(("start", "code", "waited"), [(0, 0, 0), (4, 0, 4), (99, 3, releases.STARTUP)])
+def test_a_check_right_after_the_deploy_waits_briefly_for_the_start(monkeypatch, start, code, waited):
+    sleeps = []
+    monkeypatch.setattr(
+        releases, "time", SimpleNamespace(monotonic=lambda: sum(sleeps), sleep=sleeps.append)
+    )
+
+    def answer(name, _):
+        if sum(sleeps) >= start:
+            return ReleaseVerdict(release=name, passed=True)
+        return ReleaseVerdict(release=name, passed=None, doubts=["no start"], awaits_start=True)
+
+    cli = SimpleNamespace(node=SimpleNamespace(release=answer), as_json=True)
+    assert (releases.check(cli, "1.0").code, sum(sleeps)) == (code, waited)
+
+
 @pytest.mark.parametrize(
     ("name", "has_baseline"), [("4be1c07", True), ("2027.1.5-nightly+4be1c07", False)]
 )

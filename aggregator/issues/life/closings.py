@@ -40,6 +40,7 @@ from aggregator.knowledge.deploys.releases import count_before, failed_before
 from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning
 from aggregator.state.duplicates import DuplicateMark
+from aggregator.state.lookups import list_merges
 from aggregator.state.triage import DETAIL_BYTES, KEPT, Deed, IssueLog
 
 ORDER_MARK = "<!-- error-aggregator-order "  # begins the hidden line that `resolve` leaves in an issue
@@ -276,7 +277,12 @@ def _find_mark(case: Case, issue: Issue) -> DuplicateMark | None:
 
 def _is_undone(case: Case, issue: Issue) -> Steps[bool]:
     """Whether a split has ended the merge for which this issue was closed, and nobody has closed the merged error."""
-    original = (yield from _find_left_original(case, issue)) if is_duplicate(issue) else None
+    shared = case.filed.shared
+    merges = (each for name in joined(shared, case.group) for each in list_merges(shared, name))
+    # A filer that knows of no split may simply lack the merge.
+    if not is_duplicate(issue) or all(each.value for each in merges):
+        return False
+    original = yield from _find_left_original(case, issue)
     if original is None:
         return False
     is_decided = not (original.open or is_duplicate(original) or is_automatic(original))

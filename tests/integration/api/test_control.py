@@ -344,13 +344,14 @@ async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):
 
 @pytest.mark.long
 @pytest.mark.parametrize(("muted", "other"), [(name(2), name(3)), (name(3), name(2))])
-async def test_a_mute_survives_a_merge_and_a_split(tmp_path: Path, muted: str, other: str):
+async def test_a_mute_covers_a_merged_error_only_until_the_split(tmp_path: Path, muted: str, other: str):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         await ask(client.decide, DecisionRequest(action="mute", subject=muted))
-        for action in ("merge", "split"):
+        before = (await by_signature(client))[other].state
+        for action, state in (("merge", "muted"), ("split", before)):
             await ask(client.decide, DecisionRequest(action=action, subject=muted, other=other))
             rows = await by_signature(client)
-            assert (rows[muted].state, rows[other].state) == ("muted", "muted")
+            assert (rows[muted].state, rows[other].state) == ("muted", state)
 
 
 async def test_a_merge_keeps_a_mute_forever_rather_than_one_with_a_condition(tmp_path: Path):
@@ -361,7 +362,7 @@ async def test_a_merge_keeps_a_mute_forever_rather_than_one_with_a_condition(tmp
         )
         await ask(client.decide, DecisionRequest(action="mute", subject=name(3)))
         await ask(client.decide, DecisionRequest(action="merge", subject=name(2), other=name(3)))
-    assert [view.known.shared.value("mute", name(each)) for each in (2, 3)] == [{"until": "forever"}] * 2
+    assert [view.known.shared.value("mute", name(each))["until"] for each in (2, 3)] == ["forever"] * 2
 
 
 async def test_refile_undoes_forget(tmp_path: Path):

@@ -58,8 +58,8 @@ async def test_answers_name_the_persons_issue_until_ours_reopens(node, monkeypat
         "/3"
     ]
     ruled = await node.commands.decide(DecisionRequest(action="resolve", subject="1"))
-    assert "never closes or reopens a person's issue" in " ".join(ruled.notes)
-    assert ruled.issues == []
+    assert "never changes a person's issue, so close #3" in " ".join(ruled.notes)
+    assert (ruled.issues, ruled.decisions) == ([], [])
     await node.file()
     assert node.open() == [2, 3]
 

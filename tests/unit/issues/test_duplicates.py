@@ -302,7 +302,7 @@ def test_after_a_split_only_a_new_closing_merges_again(duplicate, original, erro
     team.desk.rule("merge", EDGE, None)
     team.hub.comment(duplicate, "These are two bugs after all.")
     team.run()
-    assert (team.open(), team.is_merged()) == ([original], False)
+    assert (team.open(), team.is_merged()) == ([1, 2], False)
     team.fail(duplicate, "1.0")
     assert (team.open(), team.is_merged(), team.status(duplicate).reopened) == ([1, 2], False, 0)
     team.close(duplicate, original, in_words)

@@ -31,16 +31,6 @@ def explain_heads(callers: Sequence[CallerRow]) -> list[str]:
     ]
 
 
-def explain_split(ended: int, *, has_joins: bool) -> list[str]:
-    """The notes for the answer to `split`. `ended` is the number of joins that the command has ended."""
-    if ended > 1:
-        return [
-            f"Its {ended:,} other callers are now separate errors too, and stay separate.",
-            "To group some of them again, use `aggregator merge`.",
-        ]
-    return ["Joined callers remain one error, with one issue."] if has_joins and not ended else []
-
-
 def describe_judged_caller(error: ReleaseError) -> str:
     """An example is `views.pay, a new caller of the known bug s1-4765a61f`."""
     change, bug = "rising" if error.peak else "new", error.caller_of[:NAME]

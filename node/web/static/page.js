@@ -132,6 +132,15 @@ on("keydown", (event) => {
 
 on("click", (event) => all(".menu[open]").forEach((menu) => (menu.open = menu.contains(event.target))));
 
+// A double click sends a form only once, so the page shows the answer to the first click.
+const DOUBLE_CLICK = 1_000; // milliseconds
+let submitted = -Infinity;
+on("submit", (event) => {
+  if (event.target.method !== "post" || event.submitter?.formMethod === "dialog") return;
+  if (event.timeStamp - submitted < DOUBLE_CLICK) event.preventDefault();
+  else submitted = event.timeStamp;
+});
+
 const copyLabel = one("#copy > span");
 one("#copy")?.addEventListener("click", async ({ currentTarget: button }) => {
   const text = one("#markdown");

@@ -15,13 +15,16 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from mcp import Client as Agent
 from mcp import StdioServerParameters
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
+from node.api.schemas.decisions import Ruled
 from node.api.schemas.errors import ErrorFilter
 from node.cli.command import Cli, Problem, Usage
 from node.cli.errors.web import parse_listen, web
 from node.pulls.schemas import PullRow
 from node.web import pages
+from node.web.actions import Actions
 from node.web.render import render
 from tests.fleet.fleet import PATIENCE, FleetNode, Patient, name
 from tests.fleet.founding import reserve
@@ -138,10 +141,12 @@ def test_forms_change_exactly_the_errors_that_they_name(node, operator):
     submit("merge", 5, 6, 7)
     assert "3 errors with one issue" in operator.get(f"/errors/{name(5)}").text
     assert "Merged s1-" in operator.get("/activity").text
-    submit("split", 7)
+    submit("split merge", 7, 5)
     assert len(node.control.show(name(5)).errors) == 2
     assert "Select an error" in operator.post("/decide", data=form_of(operator, "mute")).text
-    assert "no repository" in operator.post("/decide", data=form_of(operator, "file", 8)).text
+    assert "names no action" in operator.post("/decide", data=form_of(operator, "split", 6)).text
+    refused = operator.post("/decide", data=form_of(operator, "file", 8), follow_redirects=True)
+    assert "no repository" in refused.text
 
 
 @pytest.mark.long
@@ -207,6 +212,23 @@ def test_fix_for_the_issue_of_a_person_is_approved_by_its_number():
     html = render(pages.activity(node, request), request, "write", "token").body.decode()
     assert all(each in html for each in ('value="a/b#7"', "Slow cart", "cart.py"))
     assert "/errors/" not in html
+
+
+def test_fix_that_has_changed_since_it_was_shown_is_not_approved():
+    pull = PullRow(
+        "a/b", "issue-7", "", "waiting", 0, "", "agent", "", 1, "", (), "it changes b.py", True
+    )
+    approved, actions = [], Actions()
+
+    def decide(request):
+        approved.append(request.subject)
+        return Ruled("approve", request.subject, "", ["approve issue-7 a/b"])
+
+    for why, expected in (("it changes a.py", []), (pull.why, ["a/b#7"])):
+        form = QueryParams(action="approve", error="a/b#7", why=why)
+        answer = actions.carry_out(SimpleNamespace(pulls=lambda: [pull], decide=decide), form)
+        notice = actions.find_notice(QueryParams(answer.headers["location"].partition("?")[2]))
+        assert (approved, notice.is_success) == (expected, bool(expected))
 
 
 def make_certificate(directory):

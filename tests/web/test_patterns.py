@@ -158,5 +158,5 @@ def test_page_adds_and_splits_a_pattern_without_javascript(node):
         expect(page.locator("#members li")).to_have_count(2)
         page.locator("#pattern summary").click()
         page.get_by_role("button", name="End the pattern").click()
-        expect(page.locator(".notice.good")).to_contain_text("The pattern has ended")
+        expect(page.locator(".notice.good")).to_contain_text(re.compile(r"The pattern p1-\w+ has ended"))
     assert len(node.rows("carts")) == 3

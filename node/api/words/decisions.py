@@ -11,7 +11,7 @@ _EFFECTS = {
     "unmute": "{0} may get an issue again.",
     "forget": "{0} must reach its threshold again to get an issue.",
     "refile": "{0} will get a new issue soon.",
-    "merge": "The two errors are now merged. To undo this: aggregator split {0}",
+    "merge": "The two errors are now merged. To undo this: aggregator split {0} {other}",
     "resolve": "{outage}{0} is resolved until it returns.",
     "unresolve": "{outage}{0} is active again.",
     "approve": "The node will propose the fix as soon as its limits allow it.",
@@ -21,7 +21,7 @@ _EFFECTS_ON_MANY = {
     "mute": "{count:,} errors are muted{until}. To undo this: aggregator unmute",
     "unmute": "{count:,} errors may get an issue again.",
     "forget": "{count:,} errors must reach their threshold again to get an issue.",
-    "merge": "The errors are now merged. To undo this: aggregator split {0}",
+    "merge": "The errors are now merged. To take one out again: aggregator split {0} ERROR",
     "resolve": "{count:,} errors are resolved until they return.",
     "unresolve": "{count:,} errors are active again.",
 }
@@ -45,6 +45,7 @@ def describe_decision(ruled: Ruled, has_several: bool = False) -> list[str]:
     until = mute_text(ruled.value) if ruled.action == "mute" else "forever"
     effect = (_EFFECTS_ON_MANY if is_many else _EFFECTS)[ruled.action].format(
         name,
+        other=ruled.errors[-1][:NAME] if ruled.errors else "",
         count=count,
         until="" if until == "forever" else f" {until}",
         outage="The outage " if is_outage(name) else "",

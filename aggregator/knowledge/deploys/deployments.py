@@ -61,10 +61,16 @@ class Deployment(NamedTuple):
         return any(each.is_running(now) for each in newer)
 
     def is_replaced(self, now: float) -> bool:
-        """Whether a newer release runs in its environment, or has run there after it."""
+        """Whether a newer release took over from it. A canary that died beside the stable release is not replaced."""
         own = self.started
-        newer = (each for each in self.runs.releases if each.first_start > own.first_start)
-        return any(each.is_running(now) or each.run.last_seen > own.run.last_seen for each in newer)
+        for newer in self.runs.releases:
+            has_outlasted = newer.is_running(now) or newer.run.last_seen > own.run.last_seen
+            if newer.first_start <= own.first_start or not has_outlasted:
+                continue
+            ran_until_then = not own.run.brief_runs and own.run.last_seen >= newer.first_start - PAUSE
+            if ran_until_then or own.name in Deployment(newer, self.runs).list_replaced():
+                return True
+        return False
 
     def is_server(self, deployed_at: float, now: float) -> bool:
         """Whether it still runs, ran until the deploy, or ran for longer than most batch jobs do."""

@@ -105,6 +105,13 @@ async def test_a_replaced_release_passes_and_one_that_was_rolled_back_does_not(s
     assert [await passes(shop, each) for each in ("1.0", "1.1")] == [True, None]
 
 
+async def test_the_next_canary_does_not_replace_a_dead_one(shop):
+    await shop.run("1.0", machine="stable")
+    await run_once(shop, "1.1", 3, pause=HOUR)
+    await shop.run("1.2")
+    assert [await passes(shop, each) for each in ("1.1", "1.2")] == [None, True]
+
+
 async def test_staging_hides_no_dead_release_in_production(shop):
     await shop.run("1.0", **PRODUCTION)
     await shop.run("1.1", **STAGING)

@@ -294,7 +294,8 @@ class VirtualGitHub:
             case ListComments():
                 return tuple(self._there(call.repository, call.number).comments)
             case ReadReopening():
-                return self.world.now, "maintainer"
+                was_reopened = self._there(call.repository, call.number).issue.state_reason
+                return (self.world.now, "maintainer") if was_reopened else None
             case ReadTimeline():
                 return tuple(self._there(call.repository, call.number).events)
             case DuplicateOf():

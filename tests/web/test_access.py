@@ -20,6 +20,7 @@ from starlette.requests import Request
 
 from node.api.schemas.decisions import Ruled
 from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.issues import IssueRow
 from node.cli.command import Cli, Problem, Usage
 from node.cli.errors.web import parse_listen, web
 from node.pulls.schemas import PullRow
@@ -206,7 +207,11 @@ def test_fix_for_the_issue_of_a_person_is_approved_by_its_number():
         "a/b", "issue-7", "Slow cart", "waiting", 0, "", "agent", "", 1, "", ("cart.py",), "", True
     )
     node = SimpleNamespace(
-        pulls=lambda: [pull], issues=list, decisions=lambda history: [], actions=list, rules=list
+        pulls=lambda: [pull],
+        issues=lambda: [IssueRow("a/b", 1, "", "issue-7", "Slow cart", 0, "")],
+        decisions=lambda history: [],
+        actions=list,
+        rules=list,
     )
     request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []})
     html = render(pages.activity(node, request), request, "write", "token").body.decode()

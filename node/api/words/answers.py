@@ -71,7 +71,6 @@ ONLY_SAMPLES = (
     "A frequent error keeps only some occurrences, for seven days, so an id or a tag may be missing from them. "
     "Try the whole message instead."
 )
-FAULT_REMEDY = "repair the machine, and resolve the error that `aggregator machines` names"
 # These words begin the endings that the node adds to a title.
 CALLED_BY, IN_JOB = ", called by ", ", in the job "
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
@@ -190,13 +189,27 @@ def problems_in(status: Status) -> list[str]:
     found += [
         f"{each.about or 'a program'} {each.found}. To fix it: {each.mend}" for each in status.losses
     ]
-    faults = [each for each in status.faults if not each.muted]
-    for kind in dict.fromkeys(each.kind for each in faults):
-        machines = name_machines(each.machine for each in faults if each.kind == kind)
-        found.append(f"{machines} reported a {kind}. To fix it: {FAULT_REMEDY}")
+    found += _describe_faults(status)
     if status.told_to_wait:
         found.append(f"programs have to wait ({safe(status.told_to_wait)}); they will retry")
     return list(dict.fromkeys(found))
+
+
+def _describe_faults(status: Status) -> list[str]:
+    """One text for each kind of fault. A faulty machine has its own warning, which includes the evidence."""
+    machines: dict[str, list[str]] = {}
+    for fault in status.faults:
+        is_own = fault.machine == status.machines.get(status.node)
+        has_warning = any(
+            each.startswith(f"this machine has a {fault.kind}") for each in status.warnings
+        )
+        if not fault.muted and not (is_own and has_warning):
+            machines.setdefault(fault.kind, []).append(fault.machine)
+    remedy = "repair the machine, and resolve the error that `aggregator machines` names"
+    return [
+        f"{name_machines(names)} reported a {kind}. To fix it: {remedy}"
+        for kind, names in machines.items()
+    ]
 
 
 def name_machines(machines: Iterable[str]) -> str:

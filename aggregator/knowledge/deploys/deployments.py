@@ -65,7 +65,7 @@ class Deployment(NamedTuple):
         own = self.started
         for newer in self.runs.releases:
             has_outlasted = newer.is_running(now) or newer.run.last_seen > own.run.last_seen
-            if newer.first_start <= own.first_start or not has_outlasted:
+            if newer == own or newer.first_start < own.first_start or not has_outlasted:
                 continue
             ran_until_then = not own.run.brief_runs and own.run.last_seen >= newer.first_start - PAUSE
             if ran_until_then or own.name in Deployment(newer, self.runs).list_replaced():
@@ -141,7 +141,7 @@ class Deployments:
         own = own or [
             each for each in self.everywhere if read_release(each.started.name).key == release.key
         ]
-        has_successor = any(each.started.first_start > release.first for each in others)
+        has_successor = any(each.started.first_start >= release.first for each in others)
         return has_successor and all(each.is_replaced(self._now) for each in own)
 
     def find_last_seen(self, release: Release) -> float:

@@ -85,7 +85,9 @@ class Reason(Enum):
     MISSING = "its issue is missing on GitHub; if that continues, the issue counts as deleted"
     TRANSFERRED = "its issue was moved to a repository for which this fleet creates no issues"
     DUPLICATE_LOST = "closed as a duplicate of an issue that cannot be found; a person must decide"
-    DUPLICATE_ELSEWHERE = "closed as a duplicate of an issue in another repository; it stays closed until a person reopens it"
+    DUPLICATE_ELSEWHERE = (
+        "closed as a duplicate of an issue in another repository; only a person reopens it"
+    )
     # GitHub's refusals
     BAD_CREDENTIALS = "GitHub does not accept the token"
     FORBIDDEN = "GitHub denies the token access"

@@ -115,6 +115,13 @@ def banned(machine):
     return [row["peer"] for row in machine.ask("peers") if row["reason"] == "BANNED"]
 
 
+def name_separated_caller(before):
+    """Today's title names a caller that the old fleet has separated."""
+    for own in before["callers"]["refund"]["errors"] if "callers" in before else ():
+        for row in (own, *(each for each in before["errors"] if each["signature"] == own["signature"])):
+            row["title"] += ", called by views.refund"
+
+
 def check_errors(machine, details):
     for role, old in details.items():
         new = machine.ask(f"errors/{old['errors'][0]['signature']}")
@@ -305,6 +312,7 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
 
         first.report(ERRORS["rare"], session=SESSION)  # the old release has counted this record
         waiting = before["details"].pop("waiting")["errors"][0]  # it may get its issue at any moment
+        name_separated_caller(before)
         check_errors(first, before["details"])
         check_list(
             first, [row for row in before.get("errors", []) if row["signature"] != waiting["signature"]]

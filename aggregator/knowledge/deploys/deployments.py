@@ -79,10 +79,12 @@ class Deployment(NamedTuple):
             return not self.started.is_intermittent
         if run.brief_runs:
             return False
-        # A nightly job may take hours, but it starts again and again.
+        length, ran_until_deploy = run.last_seen - run.since, run.last_seen >= deployed_at - PAUSE
         has_run_before = run.since > self.started.first_start + PAUSE
-        is_long = run.last_seen - run.since >= (DAY / 2 if has_run_before else HOUR)
-        return is_long or run.last_seen >= deployed_at - PAUSE
+        if not has_run_before:
+            return ran_until_deploy or length >= HOUR
+        # A job starts again and again. An hourly job has often just ended, and a nightly job may take hours.
+        return length >= (HOUR if ran_until_deploy else DAY / 2)
 
     def list_replaced(self) -> Iterator[str]:
         """The release that it replaced, then the release that this one replaced, and so on."""

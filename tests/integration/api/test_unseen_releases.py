@@ -39,6 +39,7 @@ async def passes(shop, release, **wanted):
         (1, 5, 5, False),
         (1, 20 * MINUTE, 2 * HOUR, False),
         (2, 3 * HOUR, 21 * HOUR, False),
+        (4, 10 * MINUTE, 20 * MINUTE, False),
     ],
 )
 async def test_the_runs_of_the_stopped_release_tell_a_server_from_a_job(

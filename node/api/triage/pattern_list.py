@@ -75,7 +75,7 @@ class PatternList:
         distinct = tuple(dict.fromkeys(filter(None, values)))
         row = self.describe(replace(pattern, values=distinct[:VALUES]))
         total = yield from known_total(group, self._known)
-        return replace(row, affected=estimate(total.affected)) if total else row
+        return replace(row, affected=estimate(total.affected, total.count)) if total else row
 
     def describe(self, pattern: Pattern) -> PatternRow:
         name = pattern.name

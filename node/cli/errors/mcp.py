@@ -272,6 +272,7 @@ class Tools:
             {
                 "name": row.outage if row.outage and row.members > 1 else row.signature,
                 "title": show_title(row.title),
+                **({"errors": row.members} if row.members > 1 and not row.pattern else {}),
                 "times" if row.exact else "times_at_most": row.matched,
                 **self._describe_matches(row),
                 **({"at_least": True} if row.at_least else {}),

@@ -71,9 +71,10 @@ async def test_mute_keeps_its_reason_until_it_ends(filer):
 async def test_endless_mute_with_a_reason_wins_a_merge(filer):
     await filer.file(2)
     await filer.say("/mute 2h")
+    short = filer.mute
     await filer.say("/mute forever: by design", 2)
     await filer.say("/merge #2")
-    assert filer.mute == {"until": "forever", "reason": "by design"}
+    assert filer.mute == {"until": "forever", "reason": "by design", "own": short}
 
 
 @pytest.mark.long

@@ -2,8 +2,6 @@
 
 import msgspec
 
-SHOWN_ERRORS = 5  # The page and the command line name this many errors of a workflow.
-
 
 class WorkflowRow(msgspec.Struct, frozen=True, kw_only=True):
     """The health of a workflow over its last 120 runs on the default branch. Rates are from 0 to 1."""
@@ -21,9 +19,13 @@ class WorkflowRow(msgspec.Struct, frozen=True, kw_only=True):
     falling: bool  # the success rate of its last 20 runs is far below that of those before
     recent: list[str]  # its last 30 runs, the oldest first: green, red or flaky
     errors: list[str]  # names of those that are broken, or flaky too often
-    jobs: dict[
-        str, str
-    ] = {}  # the failed jobs of each of these errors, such as `lint` or `test (3.13) +2`
+    # These are the failed jobs of each error, such as `lint` or `test (3.13) +2`.
+    jobs: dict[str, str] = {}
+
+    @property
+    def shown_errors(self) -> list[str]:
+        """The page and the command line name these errors, and count the others."""
+        return self.errors[:5]
 
 
 class CiHealth(msgspec.Struct, frozen=True):

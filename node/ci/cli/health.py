@@ -2,7 +2,7 @@
 
 from aggregator.base.text import plural
 from node.api.words.answers import NAME, duration, safe, workflow_state
-from node.ci.schemas import SHOWN_ERRORS, CiHealth, WorkflowRow
+from node.ci.schemas import CiHealth, WorkflowRow
 from node.cli.command import Answer, Cli
 from node.cli.tables import table, wrap
 
@@ -34,10 +34,10 @@ def health_text(found: CiHealth) -> str:
 
 def _explain_failures(row: WorkflowRow) -> list[str]:
     lines: list[str] = []
-    for name in row.errors[:SHOWN_ERRORS]:
+    for name in row.shown_errors:
         where = f" in {safe(job)}" if (job := row.jobs.get(name)) else ""
         lines.append(f"Why {safe(row.name)} fails{where}: aggregator show {name[:NAME]}")
-    if more := len(row.errors[SHOWN_ERRORS:]):
+    if more := len(row.errors) - len(row.shown_errors):
         lines.append(f"{safe(row.name)} has {plural(more, 'more error')}; --json lists all")
     return lines
 

@@ -247,8 +247,10 @@ class KnownErrors:
         """Only the first step reads `frame`."""
         try:
             as_sent = decode_as_sent(frame, json=json)
+            record = complete(as_sent)
+            may_stall = record.at_least and not is_from_visitor(record)
             # Context and logs may be large, and the record may wait.
-            record = _without_details(complete(as_sent))
+            record = _without_details(record)
             as_sent = _without_details(as_sent) if miss.shape else record
             severity = sent.severity or severity_of(record)
             yield
@@ -280,7 +282,7 @@ class KnownErrors:
             cause=cause.hash,
             ended=record.ended,
             at_least=record.at_least,
-            may_stall=record.at_least and not is_from_visitor(record),
+            may_stall=may_stall,
         )
         reservoir = self._reservoir_of((signed.name, template.service, user))
         has_variables = any(each.variables for raised in record.exceptions for each in raised.frames)

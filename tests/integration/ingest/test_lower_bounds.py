@@ -22,6 +22,7 @@ from node.config.load import load
 from tests.integration.counted import DAY, HOUR, Counted
 from tests.integration.kit import FakeClock
 from tests.integration.view import NOW, FakeView
+from tests.integration.whole_filer import WholeFiler
 from tests.unit.desk import Desk, github
 from tests.unit.factories import name, tally
 
@@ -82,6 +83,19 @@ async def test_a_browser_lowers_only_the_default_threshold(line, expected, tmp_p
 def test_a_server_is_told_from_a_browser(sdk, more, expected):
     record = read_event({"message": "failed", "sdk": {"name": f"sentry.javascript.{sdk}"}, **more})
     assert is_from_visitor(record) is expected
+
+
+@pytest.mark.parametrize(("sdk", "threshold"), [("node", 1), ("browser", 50)])
+async def test_only_a_server_keeps_its_threshold_through_ingest(sdk, threshold):
+    node = await WholeFiler().start()
+    sent = {
+        "message": "failed",
+        "at_least": True,
+        "context": {"library": f"sentry.javascript.{sdk} 10.0"},
+    }
+    names = await node.send(sent, count=1)
+    raised = Policy(threshold=50, is_threshold_set=True)
+    assert find_usual_threshold(names, node.known.ledger.brief(names), node.known, raised) == threshold
 
 
 async def test_a_server_ignores_the_general_threshold_but_not_that_of_its_service():

@@ -63,7 +63,11 @@ def _choose_run(release: StartedRelease, new: WitnessedRun, now: int) -> Witness
         return replace(old, last_seen=now, lease=0) if has_witness_restarted else None
     brief_runs = min(old.brief_runs + 1, BRIEF_RUNS) if new.brief_runs else 0
     follows_silence = old.lease > 0 and not has_witness_restarted
-    return replace(new, brief_runs=brief_runs, follows_silence=follows_silence)
+    had_no_pause = has_witness_restarted or new.since < old.last_seen + BRIEF_SECONDS
+    was_long = not old.brief_runs or (old.is_restart and not release.is_intermittent)
+    return replace(
+        new, brief_runs=brief_runs, follows_silence=follows_silence, is_restart=had_no_pause and was_long
+    )
 
 
 def _continue_run(old: WitnessedRun, new: WitnessedRun) -> WitnessedRun | None:
@@ -71,7 +75,9 @@ def _continue_run(old: WitnessedRun, new: WitnessedRun) -> WitnessedRun | None:
     if new.lease == old.lease and not is_due:
         return None
     brief_runs = old.brief_runs if new.brief_runs else 0
-    return replace(new, brief_runs=brief_runs, follows_silence=old.follows_silence)
+    return replace(
+        new, brief_runs=brief_runs, follows_silence=old.follows_silence, is_restart=old.is_restart
+    )
 
 
 def _may_take_over(release: StartedRelease, new: WitnessedRun, now: int) -> bool:

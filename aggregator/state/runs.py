@@ -66,6 +66,7 @@ class WitnessedRun(msgspec.Struct, frozen=True, array_like=True, order=True):
     witness: Annotated[str, msgspec.Meta(max_length=WITNESS_CHARS)]  # the end of a peer id
     brief_runs: int = 0  # This many recorded runs in a row have been brief, including this one.
     follows_silence: bool = False  # The previous witness vanished without reporting a stop.
+    is_restart: bool = False  # It followed a long run without a pause, or followed such a restart.
 
 
 class StartedRelease(msgspec.Struct, frozen=True, array_like=True):

@@ -8,7 +8,7 @@ A release that replaces a server must run, whereas a batch job's next run may be
 the two it is, so the runs of the service's other releases have to tell.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -20,6 +20,7 @@ from aggregator.state.runs import LEASE, ServiceRuns, StartedRelease
 
 IN_USE = DAY  # An environment is in use for this long after a release last ran there.
 PAUSE = 1_800  # A deploy may stop a server this many seconds before it starts the next release.
+SETTLING = 10  # A run that follows a brief run counts once it has lasted this many seconds.
 
 
 class RunState(StrEnum):
@@ -45,6 +46,13 @@ class Deployment(NamedTuple):
         if self.started.is_intermittent and now < self.started.run.last_seen + LEASE:
             return RunState.INTERMITTENT
         return RunState.STOPPED
+
+    def is_settling(self, now: float, waited: float) -> bool:
+        """Whether a brief run has just ended. It may have been a migration, or part of a crash loop."""
+        run = self.started.run
+        if self.started.is_running(now):
+            return run.brief_runs > 1 and now - run.since < max(SETTLING, waited / 2)
+        return run.brief_runs > 0 and now - run.last_seen < 2 * SETTLING
 
     def is_in_use(self, now: float) -> bool:
         """Outside production, a brief run that has ended was probably a test or a one-off command."""
@@ -77,9 +85,11 @@ class Deployment(NamedTuple):
         run = self.started.run
         if self.started.is_running(now):
             return not self.started.is_intermittent
+        length, ran_until_deploy = run.last_seen - run.since, run.last_seen >= deployed_at - PAUSE
+        if run.is_restart and ran_until_deploy and not self.started.is_intermittent:
+            return True
         if run.brief_runs:
             return False
-        length, ran_until_deploy = run.last_seen - run.since, run.last_seen >= deployed_at - PAUSE
         has_run_before = run.since > self.started.first_start + PAUSE
         if not has_run_before:
             return ran_until_deploy or length >= HOUR
@@ -178,6 +188,10 @@ class Deployments:
 
     def read_state(self, release: Release) -> RunState:
         return self._combine(self.find(release))
+
+    def is_settling(self, release: Release, environments: Container[str], waited: float) -> bool:
+        own = (each for each in self.find(release) if each.runs.environment in environments)
+        return any(each.is_settling(self._now, waited) for each in own)
 
     def list_running_environments(self, release: Release) -> list[str]:
         running = (each for each in self.find(release) if each.started.is_running(self._now))

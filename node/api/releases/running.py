@@ -31,6 +31,7 @@ _REQUIREMENTS = (
     "If the program uses an SDK, start it with `aggregator exec`, and set AGGREGATOR_SERVICE, "
     "AGGREGATOR_RELEASE and AGGREGATOR_ENVIRONMENT to the names that the SDK reports."
 )
+_SETTLING = "Release {} has just started again after a brief run, so it may be in a crash loop."
 _REPLACES_SERVER = "It must run, because it replaces a long-running program."
 _MAY_REPLACE_SERVER = (
     "It must run, because it may replace a long-running program. "
@@ -41,7 +42,9 @@ _MAY_REPLACE_SERVER = (
 class RunCheck(NamedTuple):
     problems: Sequence[str] = ()
     must_run: bool = False
-    has_started: bool = True  # It has announced a start in every environment in which it is expected.
+    has_started: bool = (
+        True  # It has announced a start wherever it is expected, and no brief run has just ended.
+    )
 
     @property
     def doubts(self) -> Sequence[str]:
@@ -61,10 +64,13 @@ def check_seen(
     must_run = wanted.expect_running or deployments.must_run(release, order, wanted.waited)
     states = deployments.read_expected_states(release, against, wanted.waited)
     problems = _explain_states(review, release, states, wanted)
+    is_settling = must_run and wanted.brief and deployments.is_settling(release, states, wanted.waited)
+    if is_settling and not problems:
+        problems.append(_SETTLING.format(name_version(release.name, release.service)))
     if problems and must_run and not wanted.expect_running:
         problems.insert(1, _REPLACES_SERVER)
     problems = [" ".join(problems)] if problems else []
-    has_started = bool(states) and RunState.UNKNOWN not in states.values()
+    has_started = bool(states) and RunState.UNKNOWN not in states.values() and not is_settling
     return RunCheck([*problems, *_explain_crash(changes, wanted.min_count)], must_run, has_started)
 
 

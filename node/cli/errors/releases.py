@@ -125,7 +125,9 @@ def _watch(cli: Cli, name: str, wanted: ReleaseFilter, seconds: float) -> Releas
                 found = ReleaseVerdict(release=name, passed=None, reason=str(error))
             is_starting = found.passed is None and not found.doubts
             end = seconds + min(seconds, RESTART) if is_starting else seconds
-            end = max(end, STARTUP) if found.awaits_start else end
+            if found.awaits_start:  # A program that has started late needs time to show that it stays.
+                is_running = any(each.summary.state == "running" for each in found.services)
+                end = max(end, 2 * STARTUP if is_running else STARTUP)
             if found.passed is False or wanted.waited >= end:
                 return found
             left = max(began + end - time.monotonic(), 0.0)

@@ -56,6 +56,29 @@ async def test_the_runs_of_the_stopped_release_tell_a_server_from_a_job(
     assert await passes(shop, "1.2")
 
 
+@pytest.mark.parametrize("last_run", [MINUTE, 10 * MINUTE])
+async def test_a_server_that_was_restarted_before_the_deploy_is_no_job(shop, last_run):
+    await run_once(shop, "1.0", DAY, pause=10)
+    await run_once(shop, "1.0", last_run, pause=10)
+    assert await passes(shop, "1.1") is None
+
+
+async def test_a_run_after_a_brief_run_must_last_and_the_check_waits_for_that(shop):
+    async def judge():
+        verdict = await shop.judge("1.1", brief=True)
+        return verdict.passed, verdict.awaits_start
+
+    await run_once(shop, "1.0", HOUR)
+    for _ in range(3):  # This is a migration, or a crash loop.
+        await run_once(shop, "1.1", 4)
+        assert await judge() == (None, True)
+    await shop.run("1.1")
+    await shop.wait(4)
+    assert await judge() == (None, True)
+    await shop.wait(10)
+    assert await judge() == (True, False)
+
+
 async def test_the_wait_does_not_turn_a_stopped_server_into_a_job(shop):
     await run_once(shop, "1.0", 10 * MINUTE, pause=HOUR)
     assert await passes(shop, "1.1", waited=HOUR) is None

@@ -79,9 +79,17 @@ def _decide(node: Client, request: DecisionRequest, form: QueryParams) -> Notice
         return _file_now(node, request.subject)
     if request.action == "approve":
         _check_fix(node, request.subject, form.get("why", ""))
+    if form.get("alone"):
+        _check_alone(node, request.subject)
     ruled = node.decide(request)
     lines = describe_decision(ruled, has_several=bool(request.further))
     return Notice(lines, is_success=bool(ruled.decisions) and not ruled.warnings)
+
+
+def _check_alone(node: Client, name: str) -> None:
+    detail = node.show(name, brief=True)
+    if detail.errors and (detail.row.members > 1 or detail.row.pattern):
+        raise Refused(f"{name[:NAME]} has been merged with other errors since it was shown")
 
 
 def _check_fix(node: Client, name: str, why: str) -> None:

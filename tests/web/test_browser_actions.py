@@ -163,12 +163,13 @@ def test_merge_says_that_it_mutes_and_the_end_of_a_pattern_takes_that_back(visit
         node, "carts", *(f"{each} lost the whole cart" for each in ("fay", "gus", "hal"))
     )
     node.control.decide(DecisionRequest(action="mute", subject=fay))
-    page = open_page(visit, f"/errors/{fay}")
+    page, stale = open_page(visit, f"/errors/{fay}"), open_page(visit, f"/errors/{gus}")
     page.locator("summary", has_text="Merge").click()
     page.get_by_label("Name of the other error").fill(gus)
     expect(press(page, page.locator(".menu[open] button"))).to_contain_text(
         f"the merge also mutes {gus[:11]}"
     )
+    expect(press_named(stale, "Resolve")).to_contain_text("merged with other errors since it was shown")
     page.goto("/patterns?like=*+lost+the+whole+cart")
     expect(press_named(page, "Add pattern")).to_contain_text("The whole pattern is muted")
     end_pattern(page, node.control.show(fay).group)

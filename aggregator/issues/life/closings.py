@@ -143,7 +143,7 @@ def record_reopening(
         deeds = [closed := describe_closing(closing)]
         detail = closed.detail if reopened is None else truncate(reopened, DETAIL_BYTES)
         if detail and closing.number == case.number:  # else it was refiled
-            action = "return" if by is None else "reopen"
+            action = "return" if by is None and not closing.is_undone else "reopen"
             deeds.append(Deed(max(int(at * 1000), closed.at + 1), action, by or "", detail=detail))
         log = find_log(case.filed.shared, case.group, case.filed.repository)
         yield from save_log(case, progress_of(case), [] if closed in log.deeds else deeds)

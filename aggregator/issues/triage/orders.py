@@ -73,7 +73,9 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
     mute = choose_longest(read_mute_terms(shared, canonical(shared, each)) for each in groups)
     if changes and mute:
         changes += pass_on_mute(shared, whole, mute)
-    return changes and changes + _end_resolutions(shared, {canonical(shared, each) for each in groups})
+    return changes and changes + _suspend_resolutions(
+        shared, {canonical(shared, each) for each in groups}
+    )
 
 
 def _is_only_joined(shared: SharedState, first: str, other: str) -> bool:
@@ -82,16 +84,17 @@ def _is_only_joined(shared: SharedState, first: str, other: str) -> bool:
     return first != other and any(not is_merged_by_person(shared, each) for each in callers)
 
 
-def _end_resolutions(shared: SharedState, merging: set[str]) -> list[Change]:
+def _suspend_resolutions(shared: SharedState, merging: set[str]) -> list[Change]:
     """An error that was resolved without an issue must not hide an active one, or close its issue."""
     orders = {each: order for each in merging if (order := shared.read(kinds.RESOLVE, each))}
     unfiled = {each for each, order in orders.items() if not (order.issues or order.undo)}
     has_issue = any(fact.number for each in unfiled for _, fact in shared.facts_about(each))
-    return (
-        [kinds.RESOLVE.change(each, value=None) for each in sorted(unfiled)]
-        if has_issue or unfiled != merging
-        else []
-    )
+    if not has_issue and unfiled == merging:
+        return []
+    return [
+        kinds.RESOLVE.change(each, value=replace(orders[each], undo=True, is_suspended=True))
+        for each in sorted(unfiled)
+    ]
 
 
 def request_issue(shared: SharedState, group: str, repository: str) -> list[Change]:

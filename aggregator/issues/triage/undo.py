@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import cast
 
+from msgspec.structs import replace
+
 from aggregator.grouping.renames.linking import list_repositories
 from aggregator.issues.triage.mutes import end_inherited_mute, mute_names
 from aggregator.knowledge.totals import filed_number, find_issue_owners
@@ -10,15 +12,21 @@ from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.declaration import Change
 from aggregator.state.duplicates import DuplicateMark
 from aggregator.state.kinds import Mute
-from aggregator.state.lookups import list_parts, patterns_of
+from aggregator.state.lookups import find_head, find_link, list_parts, patterns_of
 
 
-def complete_split(shared: SharedState, changes: Sequence[Change]) -> list[Change]:
-    """`changes` withdraw merges. Of several changes about one subject, the result has only the last one."""
+def complete_split(
+    shared: SharedState, changes: Sequence[Change], *, is_resolved: bool = False
+) -> list[Change]:
+    """`changes` withdraw merges, and `is_resolved` says that the whole error is resolved now.
+
+    Of several changes about one subject, the result has only the last one.
+    """
     parts = list_parts(shared, [subject for kind, subject, _ in changes if kind == kinds.MERGE.name])
     result = [*changes, *_resume_mutes(shared, parts)]
     for part in parts:
         result += end_inherited_mute(shared, part) + _return_closings(shared, part)
+        result += _restore_resolution(shared, part, is_resolved)
     return list({change[:2]: change for change in result}.values())
 
 
@@ -40,6 +48,23 @@ def _has_suspended_mute(shared: SharedState, duplicate: str, mark: DuplicateMark
     if stored is None or stored.value == mark.mute:
         return False
     return mark.mute_version is None or stored.version <= mark.mute_version
+
+
+def _restore_resolution(shared: SharedState, part: frozenset[str], is_resolved: bool) -> list[Change]:
+    """An order for an error without an issue is stored only under its canonical name, which each part now has."""
+
+    def is_following(name: str) -> bool:
+        link = find_link(shared, name)
+        return find_head(shared, name) in part or bool(link and link.older in part)
+
+    leaders = sorted(each for each in part if not is_following(each)) or [min(part)]
+    whole = shared.read(kinds.RESOLVE, canonical(shared, leaders[0]))
+    own = shared.read(kinds.RESOLVE, leaders[0])
+    if is_resolved and whole and not (whole.issues or whole.undo):
+        return [kinds.RESOLVE.change(leaders[0], value=whole)] if own != whole else []
+    if own and own.is_suspended and len(leaders) == 1:
+        return [kinds.RESOLVE.change(leaders[0], value=replace(own, undo=False, is_suspended=False))]
+    return []
 
 
 def _return_closings(shared: SharedState, part: frozenset[str]) -> list[Change]:

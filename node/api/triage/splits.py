@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from aggregator.base.text import join_with_and, plural
+from aggregator.base.text import plural
 from aggregator.grouping.patterns.splitting import Split, plan_shown_split, plan_split
 from aggregator.grouping.renames.ending import unmute_split_errors
 from aggregator.grouping.renames.linking import list_repositories
@@ -20,13 +20,14 @@ from node.api.services import Services
 from node.api.triage.deeds import local_deed
 from node.api.triage.pattern_list import PatternList
 from node.api.words.answers import NAME
-
-_NAMED = 5  # A sentence names this many errors or issues, and counts the others.
+from node.api.words.decisions import NAMED, join_some, name_errors
+from node.clock import run_in_slices
 
 
 async def split(services: Services, request: DecisionRequest, user: str) -> Ruled:
     """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
     shared, errors = services.known.shared, ErrorIndex(services)
+    progress = await run_in_slices(errors.find_progress(errors.canonical(errors.find(request.subject))))
     group, other, (grouping, changes) = (_plan_shown if request.grouping else _plan)(errors, request)
     whole, names, pattern = canonical(shared, group), joined(shared, group), pattern_of(shared, group)
     was_muted = bool(shared.read(kinds.MUTE, whole))
@@ -39,7 +40,9 @@ async def split(services: Services, request: DecisionRequest, user: str) -> Rule
         group, other = other, group  # The answer names the error that leaves.
     elif grouping == "link" and other and (link := find_link(shared, other)) and link.older == group:
         group, other = other, group
-    changes = complete_split(shared, changes + unmute_split_errors(shared, changes))
+    changes = complete_split(
+        shared, changes + unmute_split_errors(shared, changes), is_resolved=progress.is_resolved
+    )
     deed = local_deed(services, "split", user)
     await services.state.decide_for_operator(
         "split", group, changes, deed=deed, groups=[group, other or whole]
@@ -55,7 +58,9 @@ async def split(services: Services, request: DecisionRequest, user: str) -> Rule
     elif row and row.name not in joined(shared, group):
         notes = [*_describe_leaving(group, row)]
     else:
-        notes = [*_describe_separation(shared, grouping, group, others)]
+        # The error that it has left may itself be merged under another canonical name.
+        named = [other] if other and len(others) == 1 else others
+        notes = [*_describe_separation(shared, grouping, group, named)]
     counted = [each for each in parts if not is_split(shared, each)]
     if others and was_muted:
         notes += _describe_mutes(shared, counted)
@@ -91,6 +96,8 @@ def _plan_shown(errors: ErrorIndex, request: DecisionRequest) -> tuple[str, str,
         return group, other, planned
     if not other:
         reason = f"the pattern {group[:NAME]} has already ended"
+    elif request.grouping == "callers":
+        reason = f"the callers of {group[:NAME]} have changed since they were shown"
     elif other not in joined(shared, group):
         reason = f"{group[:NAME]} is already separate from {other[:NAME]}"
     else:
@@ -112,7 +119,7 @@ def _describe_separation(
     shared: SharedState, grouping: str, group: str, others: Sequence[str]
 ) -> Iterator[str]:
     """`others` are the canonical names of the errors that are now separate from `group`."""
-    name, named = group[:NAME], _list_names(others)
+    name, named = group[:NAME], name_errors(others)
     if not others:
         yield f"That grouping of {name} has ended, but another one still makes them one error."
         yield f"To see it: aggregator show {name}"
@@ -125,7 +132,7 @@ def _describe_separation(
     if len(others) > 1:
         yield "These are also separate from each other. To group some of them again, use `aggregator merge`."
     if others and grouping != "caller" and any(has_callers(shared, each) for each in (group, *others)):
-        yield "Joined callers remain one error, with one issue."
+        yield "The joined callers remain one error."
 
 
 def _describe_leaving(member: str, pattern: PatternRow) -> Iterator[str]:
@@ -144,22 +151,22 @@ def _describe_ended_pattern(
         if not any(shared.read(kinds.MUTE, each) for each in errors):
             yield "Each gets its own issue at its threshold."
     yield from _describe_own_counts(pattern)
-    for name in [each for each in errors if each in patterns_of(shared)][:_NAMED]:
+    for name in [each for each in errors if each in patterns_of(shared)][:NAMED]:
         yield f"Another pattern still applies. To end it, too: aggregator split {name[:NAME]}"
 
 
 def _describe_own_counts(pattern: PatternRow) -> Iterator[str]:
     if pattern.own:
-        yield f"{pattern.name[:NAME]} keeps the {plural(pattern.own, 'occurrence')} counted under its own name."
+        yield f"{pattern.name[:NAME]} keeps the {plural(pattern.own, 'occurrence')} that it has counted itself."
 
 
 def _describe_mutes(shared: SharedState, parts: Sequence[str]) -> Iterator[str]:
     """The whole error was muted before the split."""
     muted = [each for each in parts if shared.read(kinds.MUTE, each)]
     if muted:
-        yield f"Still muted: {_list_names(muted)}."
+        yield f"Still muted: {name_errors(muted)}."
     if unmuted := [each for each in parts if each not in muted]:
-        yield f"No longer muted: {_list_names(unmuted)}."
+        yield f"No longer muted: {name_errors(unmuted)}."
 
 
 def _describe_reopenings(
@@ -174,13 +181,5 @@ def _describe_reopenings(
         and not (shared.read(kinds.MUTE, each) or is_closed(shared, each, repository))
     ]
     if issues:
-        yield f"The next run reopens each issue that was closed only as a duplicate: {_join(issues)}."
-
-
-def _list_names(groups: Sequence[str]) -> str:
-    return _join([each[:NAME] for each in groups])
-
-
-def _join(texts: Sequence[str]) -> str:
-    further = len(texts) - _NAMED
-    return join_with_and([*texts[:_NAMED], f"{further:,} more"] if further > 0 else [*texts])
+        verb, them = ("was", "it") if len(issues) == 1 else ("were", "them")
+        yield f"If {join_some(issues)} {verb} closed only because of the grouping, the next run reopens {them}."

@@ -21,9 +21,15 @@ def write_split_command(caller: CallerRow) -> str:
     return f"aggregator split {caller.name[:NAME]}"
 
 
-def explain_heads(callers: Sequence[CallerRow]) -> list[str]:
-    """Warnings that splitting a head separates all its callers."""
+def explain_heads(callers: Sequence[CallerRow], *, is_merged: bool = False) -> list[str]:
+    """Warnings that splitting a head separates all its callers, or first ends the merge of the whole bug."""
     joined = Counter(each.head for each in callers)
+    if is_merged:
+        return [
+            f"The command for {each.name[:NAME]} first undoes its merge. If you run it again, it separates its callers."
+            for each in callers[:SHOWN]
+            if joined[each.name]
+        ]
     return [
         f"{joined[each.name]:,} callers have joined {each.name[:NAME]}, so its command separates all of them."
         for each in callers[:SHOWN]

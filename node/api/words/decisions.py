@@ -1,11 +1,13 @@
 """The answer to a decision, in words for people. The command line, the web page and MCP share them."""
 
-from aggregator.base.text import plural
+from collections.abc import Sequence
+
+from aggregator.base.text import join_with_and, plural
 from aggregator.state.outages import is_outage
 from node.api.schemas.decisions import Ruled
 from node.api.words.answers import NAME, mute_text
 
-_ISSUES = 5  # The answer names this many issues, and counts more.
+NAMED = 5  # A sentence names this many errors or issues, and counts the others.
 _EFFECTS = {
     "mute": "{0} is muted{until} and gets no issue. To undo this: aggregator unmute {0}",
     "unmute": "{0} may get an issue again.",
@@ -56,8 +58,17 @@ def describe_decision(ruled: Ruled, has_several: bool = False) -> list[str]:
     return lines
 
 
+def name_errors(groups: Sequence[str]) -> str:
+    return join_some([each[:NAME] for each in groups])
+
+
+def join_some(texts: Sequence[str]) -> str:
+    further = len(texts) - NAMED
+    return join_with_and([*texts[:NAMED], f"{further:,} more"] if further > 0 else [*texts])
+
+
 def _describe_issues(ruled: Ruled) -> list[str]:
     issues = [f"{each.repository}#{each.number}" for each in ruled.issues]
-    named = ", ".join(issues) if len(issues) <= _ISSUES else plural(len(issues), "issue")
+    named = ", ".join(issues) if len(issues) <= NAMED else plural(len(issues), "issue")
     change = "reopened" if ruled.action == "unresolve" else "closed"
     return [f"{named} will be {change}{'' if ruled.warnings else ' shortly'}."] if issues else []

@@ -75,7 +75,7 @@ def merge_remarks(merge: PatternMerge) -> list[str]:
         cause = ", because one of its errors was muted" if merge.changed and merge.matches else ""
         remarks.append(
             f"The whole pattern {be} muted ({mute_text(merge.mute)}){cause}.\n"
-            f"To change that, also before a split: `aggregator unmute {name}`"
+            f"To unmute all its errors: `aggregator unmute {name}`"
         )
     if merge.declined:
         remarks.append(

@@ -103,7 +103,7 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     else:
         parts = _describe_group(detail)
     if detail.callers:
-        parts.append(format_callers(detail.callers))
+        parts.append(format_callers(detail.callers, is_merged=len(detail.members) > 1))
     if detail.links:
         parts.append(fields(wrap_fields(list_link_facts(detail.links))))
     if detail.held:
@@ -116,7 +116,7 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
         *series_lines("By hour", detail.hours, "%H:%M"),
         *series_lines("By day", detail.days, "%d %b"),
         *_month_lines(detail.lifetime),
-        ("Merged with", [] if detail.pattern else list_merged(detail)),
+        ("Merged with", [] if detail.pattern or detail.members else list_merged(detail)),
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
         *wrap_fields(rule_facts(detail.rules)),
@@ -165,7 +165,7 @@ def _describe_group(detail: Detail) -> list[str]:
     return parts
 
 
-def format_callers(callers: Sequence[CallerRow]) -> str:
+def format_callers(callers: Sequence[CallerRow], *, is_merged: bool = False) -> str:
     shown = callers[: caller_words.SHOWN]
     rows = [(caller_words.write_split_command(each), f"{each.total:,}", each.function) for each in shown]
     lines = [
@@ -174,7 +174,7 @@ def format_callers(callers: Sequence[CallerRow]) -> str:
     ]
     if more := len(callers) - len(shown):
         lines.append(f"and {more:,} more; --json lists all")
-    return "\n".join([*lines, *caller_words.explain_heads(callers)])
+    return "\n".join([*lines, *caller_words.explain_heads(callers, is_merged=is_merged)])
 
 
 def outage_text(row: ErrorRow, title: str = "") -> str:

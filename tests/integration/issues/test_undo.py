@@ -9,6 +9,7 @@ from aggregator.state import canonical, joined, kinds
 from node.api.refusals import BadRequestError
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.patterns import PatternRequest
+from node.api.triage.deeds import deed_text, deeds_of
 from node.api.words.decisions import describe_decision
 from tests.integration.whole_filer import WholeFiler
 from tests.refactorings import make_failure
@@ -82,11 +83,33 @@ async def test_issue_that_was_closed_only_as_a_duplicate_reopens_after_a_split(n
         await node.decide("merge", *names)
     await node.file()
     assert node.open() == [1]
-    assert "closed only as a duplicate: acme/old#2." in await node.decide("split", whole)
+    assert "If acme/old#2 was closed only because of the grouping" in await node.decide("split", whole)
     assert await node.read(names, "resolved") == [False, False]
     await node.file()
     assert (node.open(), await node.read(names, "resolved")) == ([1, 2], [False, False])
     assert "regression" not in node.told
+    history = [deed_text(each) for each in deeds_of(node.known.shared, [names[1]])]
+    assert "Issue acme/old#2 reopened" in history
+
+
+@pytest.mark.parametrize("first", [0, 1])
+async def test_resolution_without_an_issue_outlasts_a_merge_and_its_split(node, first):
+    names = await node.send(CARTS[first], CARTS[1 - first], count=1)
+    for steps, expected in ((("resolve", "merge"), [True, False]), (("merge", "resolve"), [True, True])):
+        for action in steps:
+            node.clock.time += 1
+            await node.decide(action, *names[: 2 if action == "merge" else 1])
+        assert await node.read(names, "resolved") == [expected[1]] * 2
+        await node.decide("split", names[1])
+        assert await node.read(names, "resolved") == expected
+
+
+async def test_decision_about_a_merged_error_names_the_other_errors(node):
+    names = await node.send(*CARTS[:2], count=1)
+    await node.decide("merge", *names)
+    for action in ("mute", "unmute", "resolve"):
+        answer = await node.decide(action, max(names))
+        assert f"applies to the merged errors {min(names)[:11]} and {max(names)[:11]}" in answer
 
 
 async def test_duplicate_stays_closed_if_the_merged_error_was_fixed_before_the_split(node):
@@ -179,7 +202,7 @@ async def test_split_of_a_shown_grouping_is_refused_once_that_grouping_has_chang
     for grouping, other, reason in (
         ("merge", gus, "already separate"),
         ("caller", hal, "grouped in another way"),
-        ("callers", hal, "grouped in another way"),
+        ("callers", hal, "have changed"),
         ("link", hal, "grouped in another way"),
         ("merge", "", "needs `other`"),
     ):

@@ -9,8 +9,10 @@ from starlette.applications import Starlette
 
 from aggregator.state import issue_subject, joined
 from node.api.client import Refused
+from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.patterns import PatternRequest
 from node.api.triage.pattern_commands import PatternCommands
+from node.api.triage.splits import split
 from node.cli.triage.patterns import merge_text
 from node.grouping.patterns.service import PatternService
 from tests.integration.api.test_control import serving
@@ -46,7 +48,7 @@ def view(tmp_path):
 async def test_only_the_issue_that_stays_stands_for_the_pattern(view, subject, other, staying):
     commands = PatternCommands(view.services)
     pattern = (await commands.merge_like(LIKE)).pattern.name
-    ruled = await commands.split(subject, other)
+    ruled = await split(view.services, DecisionRequest(action="split", subject=subject, other=other), "")
     assert joined(view.known.shared, pattern) == {pattern, *map(name, staying)}
     assert ruled.pattern.split == (ruled.subject == pattern) == (not staying)
 

@@ -48,7 +48,8 @@ def small_files(command: Sequence[str]) -> list[str]:
 
 @contextmanager
 def mounted(path: Path) -> Generator[Disk]:
-    with disk_of(path) as disk:
+    # The database's log grows with each batch of the burst, and SQLite reuses it only after 4 MiB.
+    with disk_of(path, 16 * 1024 * 1024) as disk:
         yield disk
 
 

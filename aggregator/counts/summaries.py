@@ -223,6 +223,7 @@ class Summaries:
     def restore(self, signature: str, error: ErrorSummary) -> None:
         """Take over a stored summary."""
         error.rank, error.size = None, 0
+        error.is_stale |= error.affected is None
         self._insert(signature, error)
         for kind in error.windows:
             self._index(signature, error, kind, 1)

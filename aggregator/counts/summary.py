@@ -1,7 +1,7 @@
 """All that a node keeps of one error in memory. Its size does not depend on the number of machines.
 
-It is enough to judge, search and sort errors. The counts are exact. Names and times can only grow, so after a removal
-the summary `is_stale` until `History.summary` has read them again.
+It is enough to judge, search and sort errors. The counts are exact. Names, times and users can only grow, so after a
+removal the summary `is_stale` until `History.summary` has read them again.
 """
 
 import math
@@ -10,10 +10,13 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.counts.affected import merge
 from aggregator.counts.tally import Tally, Total
 
 # This `related_key` marks a machine's fault. Unlike a cause, it stays in the history.
 FAULT_KEY = "fault"
+# The `related_key` of a line that the library has logged begins with this. Its title looks like that of an exception.
+LOG_KEY_PREFIX = "log-"
 
 TITLES = 16  # that a search covers
 NAMES = 32  # releases, environments or machines; with more, a filter reads the sums
@@ -75,9 +78,12 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
     # By service: the latest key of `windows` or `days` whose count is a lower bound. Most errors have None.
     undercounted: dict[str, int] | None = None
     may_stall: bool = False  # See `Tally.may_stall`.
+    affected: bytes | None = (
+        None  # the users of all its counts; None in a summary that 0.35.0 or earlier stored
+    )
 
     def describe(self, counted: Tally | Total) -> None:
-        """Take over times and names."""
+        """Take over times, names and affected users."""
         if counted.first <= self.first:
             earliest = counted.first, next(iter(counted.releases), "")
             self.first, self.first_release = min(earliest, (self.first, self.first_release))
@@ -86,6 +92,7 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
             self.titles += (counted.title,)
         self.releases = _with(self.releases, _names(counted.releases, counted.count))
         self.environments = _with(self.environments, _names(counted.environments, counted.count))
+        self.affected = merge(self.affected or b"", counted.affected)
 
     def mark_undercounted(self, service: str, at: int) -> None:
         self.undercounted = marks = self.undercounted or {}
@@ -109,6 +116,7 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
     def clear_description(self) -> None:
         self.first, self.last = math.inf, 0.0
         self.titles = self.releases = self.environments = ()
+        self.affected = b""
 
     def all_counts(self) -> Iterator[tuple[Kind, dict[int, int]]]:
         yield from self.windows.items()

@@ -27,7 +27,7 @@ import msgspec
 
 from aggregator.base.steps import Slowly, finish
 from aggregator.base.text import one_line
-from aggregator.counts.summary import FAULT_KEY
+from aggregator.counts.summary import FAULT_KEY, LOG_KEY_PREFIX
 from aggregator.counts.tally import TITLE_BYTES, clip
 from aggregator.records.dependency_logs import outline_message
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, bare_name
@@ -85,7 +85,8 @@ class Signed(msgspec.Struct, frozen=True):
     name: str  # the signature
     group: str
     title: str  # redacted and escaped, at most 120 bytes; it may differ between occurrences of one error
-    related_key: str  # 16 hex digits that errors of the same type and function share
+    # Errors of the same type and function share these 16 hex digits. A log line has `LOG_KEY_PREFIX` before them.
+    related_key: str
     where: str  # the function that raised the error, as the title shows it; it may be empty
 
 
@@ -114,6 +115,11 @@ def is_ci_job(record: ErrorRecord) -> bool:
 def is_fault(record: ErrorRecord) -> bool:
     """Whether a node has made this record about its own machine."""
     return record.fingerprint[:1] == [FAULT_FINGERPRINT] and len(record.fingerprint) == 3
+
+
+def _is_logged_line(record: ErrorRecord) -> bool:
+    """The library reports a log call as a built-in `Error`, which Python itself does not have."""
+    return any((each.module, each.type) == ("builtins", "Error") for each in record.exceptions[:1])
 
 
 def describe(record: ErrorRecord) -> Slowly[Description]:
@@ -176,6 +182,7 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
         related_key = FAULT_KEY
     elif module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
+        related_key = LOG_KEY_PREFIX + related_key if _is_logged_line(record) else related_key
     yield
     if (outline := outline_message(record)) != record.message:  # Titles leave the fleet.
         record = msgspec.structs.replace(record, message=outline)

@@ -22,7 +22,8 @@ from msgspec.structs import replace
 
 from aggregator.base.reason import Reason
 from aggregator.base.steps import Slowly
-from aggregator.counts.summary import Brief
+from aggregator.counts.affected import estimate
+from aggregator.counts.summary import LOG_KEY_PREFIX, Brief, ErrorSummary
 from aggregator.counts.tally import Total
 from aggregator.github.failures import STOP
 from aggregator.issues.due.allowance import CRITICAL
@@ -375,22 +376,47 @@ def _key(group: str, verdict: Verdict, shared: SharedState) -> FactKey:
 
 # The order of filing
 
+_Rank = tuple[int, bool, int, float, str]
+
 
 class Waiting(NamedTuple):
-    """A group that is due in one repository. In ascending order: the worst first, then the longest wait."""
+    """A group that is due in one repository."""
 
     mildness: int  # the severity, negated
     since: float  # Unix seconds
     group: str
     users: frozenset[int]  # that reported it
     services: frozenset[str] = frozenset()
+    is_log_line: bool = False
+    affected: int = 0  # users of the program
+
+    @property
+    def rank(self) -> _Rank:
+        """In ascending order: the worst first, log lines last, then the most affected users, then the longest wait."""
+        return self.mildness, self.is_log_line, -self.affected, self.since, self.group
 
 
-def waiting(group: str, verdict: Verdict, total: Brief | Total | None) -> Waiting:
-    severity, users = (total.severity, total.users) if total else (0, frozenset[int]())
+def waiting(group: str, verdict: Verdict, total: Brief | Total | None, known: Knowledge) -> Waiting:
+    if total is None:
+        return Waiting(0, verdict.since or 0.0, group, frozenset())
+    signatures = signatures_of(group, known)
+    summaries = filter(None, map(known.history.summary, signatures))
     return Waiting(
-        -severity, verdict.since or 0.0, group, users, frozenset(total.services if total else ())
+        mildness=-total.severity,
+        since=verdict.since or 0.0,
+        group=group,
+        users=total.users,
+        services=frozenset(total.services),
+        is_log_line=bool(signatures) and not total.ended and all(map(_is_log_line, summaries)),
+        affected=estimate(known.history.find_affected(signatures)),
     )
+
+
+def _is_log_line(summary: ErrorSummary) -> bool:
+    """The library marks its log lines. Any other plain message has no place in the code, and the type `Error`."""
+    if summary.related_key:
+        return summary.related_key.startswith(LOG_KEY_PREFIX)
+    return all(title.startswith("Error: ") for title in summary.titles)
 
 
 def filing_tasks(
@@ -440,7 +466,7 @@ def filing_tasks(
             continue
         total = yield from known_brief(key.group, known, tick.policy.routed_to(key.repository))
         if verdict.state == "due" and total:
-            due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
+            due.setdefault(key.repository, []).append(waiting(key.group, verdict, total, known))
     for repository, some in sorted(due.items()):
         last = {each.group for each in some if (repository, each.group) in refused}
         for each in in_turns(some, last)[: tick.most]:
@@ -471,20 +497,20 @@ def in_turns(due: Iterable[Waiting], last: Container[str] = ()) -> list[Waiting]
     `last`: groups that come after all others.
     """
     turns = Counter[int]()
-    places: list[tuple[bool, int, Waiting]] = []
+    places: list[tuple[bool, int, _Rank, Waiting]] = []
     for each in _in_turns_of_services(due, last):
         turn = min((turns[user] for user in each.users), default=0)
-        places.append((each.group in last, turn, each))
+        places.append((each.group in last, turn, each.rank, each))
         turns.update(each.users)
-    return [each for _, _, each in sorted(places)]
+    return [each for *_, each in sorted(places)]
 
 
 def _in_turns_of_services(due: Iterable[Waiting], last: Container[str]) -> list[Waiting]:
     turns = Counter[tuple[int, str]]()
-    places: list[tuple[bool, bool, int, Waiting]] = []
-    for each in sorted(due, key=lambda each: (each.group in last, each)):
+    places: list[tuple[bool, bool, int, _Rank, Waiting]] = []
+    for each in sorted(due, key=lambda each: (each.group in last, each.rank)):
         sources = [(user, service) for user in each.users for service in each.services or [""]]
         turn = min((turns[source] for source in sources), default=0)
-        places.append((each.group in last, -each.mildness < CRITICAL, turn, each))
+        places.append((each.group in last, -each.mildness < CRITICAL, turn, each.rank, each))
         turns.update(sources)
-    return [each for _, _, _, each in sorted(places)]
+    return [each for *_, each in sorted(places)]

@@ -7,11 +7,14 @@ import pytest
 
 from aggregator.base.reason import Reason
 from aggregator.base.steps import finish
+from aggregator.counts.affected import pack
 from aggregator.github.calls import CreateIssue
 from aggregator.issues.due.allowance import CRITICAL, Created, name_limit
 from aggregator.issues.due.schedule import Waiting, in_turns
 from aggregator.issues.task import Caps, Outcome
 from aggregator.pulls.proposing.choose import choose
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.signature.s1 import sign
 from node.api.issues.filers import View, _check, _for_older_nodes, _gather
 from node.config.fleet import combine
 from node.config.live import caps_of
@@ -84,6 +87,31 @@ def test_services_take_turns_within_the_turns_of_their_user() -> None:
         for each, severity in severities.items()
     ]
     assert " ".join(each.group for each in in_turns(due)) == "1a0 2a0 1a1 2a1 1b0 1c0 1b1 1a2"
+
+
+def test_exceptions_go_before_log_lines_of_their_severity_and_then_more_users_go_first() -> None:
+    desk = Desk(github(), caps=Caps(hour=1))
+    log_line = {"title": "Error: the feed is slow", "related_key": ""}
+    frames = [Frame("parse", "feeds", "/srv/feeds.py", 3)]
+    logged, thrown = (
+        sign(ErrorRecord(message="bad feed", exceptions=[ExceptionInfo("Error", module, frames=frames)]))
+        for module in ("builtins", "csv")
+    )
+    errors = [
+        log_line,
+        {"title": logged.title, "related_key": logged.related_key, "affected": pack(0b111)},
+        {"title": "backup.sh failed", "related_key": ""},
+        {"title": thrown.title, "related_key": thrown.related_key},
+        {"affected": pack(0b1)},
+        {"affected": pack(0b11)},
+        log_line | {"severity": 2},
+    ]
+    for number, changes in enumerate(errors):
+        desk.see(number, **changes)
+    for _ in errors:
+        desk.tick()
+        desk.world.now += 3_700
+    assert sorted(range(len(errors)), key=desk.issue_of) == [6, 5, 4, 2, 3, 1, 0]
 
 
 def test_service_beyond_its_share_holds_back_only_its_own_fixes() -> None:

@@ -17,6 +17,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.github.calls import Elapsed, ListIssues, Steps, ask
 from aggregator.github.failures import Failure, NotSent, Rejected
 from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
+from aggregator.issues.creating.assignment import retry_assignments
 from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.life.closed_callers import separate_closed_callers
@@ -108,6 +109,7 @@ def run(
         yield from record_covered(filed, listed, settings, job.now)
         yield from review(filed, ours, settings, retries, job.now)
         yield from show_patterns(filed, ours, settings, job.now)
+        yield from retry_assignments(filed, ours, settings, job.now)
         yield from add_traces(filed, ours, settings, job.now)
         yield from note_rollbacks(filed, ours, settings, job.now)
         yield from note_newer_releases(filed, ours, settings, job.now)

@@ -38,6 +38,9 @@ class Provenance(msgspec.Struct, frozen=True, omit_defaults=True):
     changes: tuple[LastChange, ...] = ()
     comparison: ReleaseRange | None = None
     owners: tuple[str, ...] = ()  # logins, and teams as `organization/team`
+    owned_path: str = ""  # CODEOWNERS gives this file to `owners`. It may be a caller of `path`.
+    is_owner_pending: bool = False  # The lookup of the owners, or their assignment, is still to be done.
+    owner_retries: int = 0
 
     @property
     def place(self) -> str:

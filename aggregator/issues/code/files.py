@@ -16,9 +16,11 @@ from aggregator.output.statement import is_unfinished
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature import raised_at
 from aggregator.signature.frames import APP, place_of
-from aggregator.signature.s1 import find_chain
+from aggregator.signature.s1 import Chain, find_chain
+from aggregator.signature.wrappers import with_worker_frames
 
 _FRAMES = 2
+_FILES = 3  # Files further out, such as a main loop, say little about an error.
 _PATH_BYTES = 300  # The paths must fit into a decision.
 _CUT_CHARS = 150  # A longer source line may have been cut.
 # Builds drop these directories from the path of a file.
@@ -65,12 +67,9 @@ def find_own_frames(record: ErrorRecord) -> list[Frame]:
 def find_installed_frames(record: ErrorRecord, paths: Collection[str]) -> list[Frame]:
     """The two innermost lines of the program, if frames in `site-packages` match files of the repository."""
     files = (read_package_path(frame.file) for each in record.exceptions for frame in each.frames)
-    names = {file.rpartition("/")[2] for file in files if file}
-    if not names:
+    if not any(files):
         return []
-    # A deep stack trace must not search a large repository once for each frame.
-    names.add("__init__.py")
-    paths = {path for path in paths if path.rpartition("/")[2] in names}
+    paths = _select_namesakes(record, paths)
     # The first cause may lie entirely inside a library, which has raised another exception for it.
     for index in reversed(find_chain(record.exceptions, 0).causes):
         lines = {(each.file, each.line): each for each in reversed(record.exceptions[index].frames)}
@@ -82,6 +81,33 @@ def find_installed_frames(record: ErrorRecord, paths: Collection[str]) -> list[F
         if frames := list(islice(own, _FRAMES)):
             return frames if any(read_package_path(each.file) for each in frames) else []
     return []
+
+
+def find_own_files(record: ErrorRecord, paths: Collection[str] = ()) -> list[Frame]:
+    """The innermost line in each of the program's three innermost files, the innermost first.
+
+    A file in `site-packages` belongs to the program if it matches one of the repository's `paths`.
+    """
+    record = with_worker_frames(record)
+    paths, files = _select_namesakes(record, paths), dict[str, Frame]()
+    for index in _list_inside_out(find_chain(record.exceptions)) if record.exceptions else ():
+        for frame in reversed(record.exceptions[index].frames):
+            if frame.file and (place_of(frame, record).rank == APP or find_installed(frame.file, paths)):
+                files.setdefault(frame.file, frame)
+    return list(files.values())[:_FILES]
+
+
+def _list_inside_out(chain: Chain) -> list[int]:
+    """The stack trace of a cause, or of a group's member, ends where it was caught. Its wrapper has the callers."""
+    inner = _list_inside_out(chain.members[0]) if chain.members else []
+    return [*inner, *reversed(chain.causes)]
+
+
+def _select_namesakes(record: ErrorRecord, paths: Collection[str]) -> set[str]:
+    """The paths that `find_installed` needs. A deep stack trace must not search a large repository for each frame."""
+    files = (read_package_path(frame.file) for each in record.exceptions for frame in each.frames)
+    names = {"__init__.py", *(file.rpartition("/")[2] for file in files)}
+    return {path for path in paths if path.rpartition("/")[2] in names}
 
 
 def choose_uncompiled(frame: Frame, directory: str, paths: Collection[str]) -> FoundLine | None:

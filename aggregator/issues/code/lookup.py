@@ -7,16 +7,18 @@ After the list of files, which the issues of one run share, this takes at most t
 3. The commits between both releases.
 
 An issue never waits for these facts. If a request fails or is slow, only the facts that depend on it are missing.
+Only the owners are looked up again later (see `creating.assignment`).
 """
 
 from collections.abc import Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from aggregator.base.text import truncate
 from aggregator.github.calls import Call, Compute, Steps, ask
-from aggregator.github.failures import Failure
+from aggregator.github.failures import Failure, Rejected
 from aggregator.issues.code.calls import CompareCommits, GitObject, ReadBlame, ReadObjects
 from aggregator.issues.code.files import (
     Candidate,
@@ -26,9 +28,11 @@ from aggregator.issues.code.files import (
     find_candidates,
     find_directory,
     find_installed_frames,
+    find_own_files,
     find_own_frames,
 )
 from aggregator.issues.code.owners import LOCATIONS, find_owners
+from aggregator.issues.creating.consent import may_assign
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.release_text import restore_release
 from aggregator.issues.text.source import ReadTree, Tree, list_refs
@@ -43,6 +47,23 @@ _AUTHOR_BYTES = 64
 _CODEOWNERS = tuple(f"HEAD:{path}" for path in LOCATIONS)
 
 
+class _Frames(NamedTuple):
+    """The frames whose files are sought. The installed ones assume that the program is in `site-packages`."""
+
+    installed_lines: list[Frame]
+    usual_lines: list[Frame]
+    installed_files: list[Frame]
+    usual_files: list[Frame]
+
+
+class _Code(NamedTuple):
+    tree: Tree
+    objects: Mapping[str, GitObject]
+    lines: Sequence[FoundLine | None]  # the two innermost lines of the program
+    paths: list[str]  # its three innermost files, as far as the repository has them
+    is_answered: bool
+
+
 def find_provenance(
     repository: str,
     sample: ErrorRecord | None,
@@ -50,57 +71,89 @@ def find_provenance(
     releases: tuple[str, str] = ("", ""),
 ) -> Steps[Provenance]:
     """`releases` are the previous release and the release that brought the error. Raises no failure."""
+    service = sample.service if sample else ""
+    refs = [list_refs(restore_release(release, sample), service) for release in releases]
+    code = yield from _read_code(repository, sample, settings, [*refs[0], *refs[1]] if all(refs) else [])
+    found = yield from ask(Compute(partial(_describe_code, code, settings)))
+    if settings.stack_trace and (
+        changes := (yield from _read_changes(repository, code.tree, code.lines))
+    ):
+        found = replace(found, commit=code.tree.commit, changes=changes)
+    return (yield from _add_comparison(repository, found, releases, refs, code.objects))
+
+
+def look_up_owners(repository: str, sample: ErrorRecord, settings: FilingSettings) -> Steps[Provenance]:
+    """Like `find_provenance`, without the requests for commits."""
+    code = yield from _read_code(repository, sample, settings, [])
+    return (yield from ask(Compute(partial(_describe_code, code, settings))))
+
+
+def _read_code(
+    repository: str, sample: ErrorRecord | None, settings: FilingSettings, refs: Sequence[str]
+) -> Steps[_Code]:
+    """`refs` are read in the same request as the files."""
     is_wanted = settings.stack_trace or settings.code_owners
-    frames = (yield from ask(Compute(partial(find_own_frames, sample)))) if sample and is_wanted else []
-    tree, service = Tree(), sample.service if sample else ""
-    installed = list[Frame]()
-    if sample and any(frame.file and frame.line > 0 for frame in frames):
-        tree = (yield from _ask_or_none(ReadTree(repository, sample.release, service))) or tree
-        installed = yield from ask(Compute(partial(find_installed_frames, sample, tree.paths)))
+    own = (yield from ask(Compute(partial(find_own_frames, sample)))) if sample and is_wanted else []
+    tree, service, has_tree = Tree(), sample.service if sample else "", True
+    frames = _Frames([], own, [], [])
+    if sample and any(frame.file and frame.line > 0 for frame in own):
+        tree, has_tree = yield from _ask_or(ReadTree(repository, sample.release, service), tree)
+        frames = yield from ask(Compute(partial(_list_frames, sample, own, tree, settings)))
+    distinct = list({(frame.file, frame.line): frame for some in frames for frame in some}.values())
     directory = yield from ask(Compute(partial(find_directory, service, tree.paths)))
     candidates = yield from ask(
-        Compute(
-            lambda: [
-                (frame, find_candidates(frame, directory, tree.paths)) for frame in installed + frames
-            ]
-        )
+        Compute(lambda: [(frame, find_candidates(frame, directory, tree.paths)) for frame in distinct])
     )
     sources = yield from ask(
-        Compute(lambda: [choose_uncompiled(frame, directory, tree.paths) for frame, _ in candidates])
+        Compute(lambda: [choose_uncompiled(frame, directory, tree.paths) for frame in distinct])
     )
 
     expressions = _list_files(tree, candidates)
     has_files = any(sources) or any(found for _, found in candidates)
     expressions += _CODEOWNERS if settings.code_owners and has_files else ()
-    refs = [list_refs(restore_release(release, sample), service) for release in releases]
-    if all(refs):
-        expressions += [*refs[0], *refs[1]]
-    call = ReadObjects(repository, tuple(dict.fromkeys(expressions)))
-    objects: Mapping[str, GitObject] = ((yield from _ask_or_none(call)) if expressions else None) or {}
+    call = ReadObjects(repository, tuple(dict.fromkeys([*expressions, *refs])))
+    objects, has_objects = dict[str, GitObject](), True
+    if call.expressions:
+        objects, has_objects = yield from _ask_or(call, objects)
 
-    lines = yield from ask(Compute(partial(_choose_lines, tree, directory, candidates, objects)))
-    lines = [
-        line if line and line.is_equal else source or line
-        for line, source in zip(lines, sources, strict=True)
-    ]
-    lines = _prefer_installed(lines[: len(installed)], lines[len(installed) :])
-    found = Provenance()
-    if failing := lines[0] if lines else None:
-        owners = yield from ask(Compute(partial(_read_owners, objects, failing.path)))
-        found = Provenance(tree.commit, failing.path, failing.line, owners=owners)
-    if settings.stack_trace:
-        changes = yield from _read_changes(repository, tree, lines)
-        found = replace(found, commit=tree.commit, changes=changes) if changes else found
-    else:
-        found = Provenance(owners=found.owners)
-    return (yield from _add_comparison(repository, found, releases, refs, objects))
+    chosen = yield from ask(Compute(partial(_choose_lines, tree, directory, candidates, objects)))
+    by_frame = {
+        (frame.file, frame.line): line if line and line.is_equal else source or line
+        for frame, line, source in zip(distinct, chosen, sources, strict=True)
+    }
+    installed, usual, installed_files, usual_files = (
+        [by_frame[frame.file, frame.line] for frame in some] for some in frames
+    )
+    lines, files = _prefer_installed(installed, usual), _prefer_installed(installed_files, usual_files)
+    is_answered = has_tree and (has_objects or not has_files)
+    return _Code(tree, objects, lines, [each.path for each in files if each], is_answered)
 
 
-def _ask_or_none[T](call: Call[T]) -> Steps[T | None]:
+def _list_frames(sample: ErrorRecord, own: list[Frame], tree: Tree, settings: FilingSettings) -> _Frames:
+    installed = find_installed_frames(sample, tree.paths)
+    if not settings.code_owners:
+        return _Frames(installed, own, [], [])
+    return _Frames(installed, own, find_own_files(sample, tree.paths), find_own_files(sample) or own)
+
+
+def _describe_code(code: _Code, settings: FilingSettings) -> Provenance:
+    file = next((code.objects[each] for each in _CODEOWNERS if each in code.objects), None)
+    owned_path, owners = find_owners(file.text, code.paths) if file and file.text else ("", ())
+    is_pending = settings.code_owners and (not code.is_answered or any(map(may_assign, owners)))
+    found = Provenance(owners=owners, is_owner_pending=is_pending)
+    if not settings.stack_trace:
+        return found
+    if failing := code.lines[0] if code.lines else None:
+        found = replace(found, commit=code.tree.commit, path=failing.path, line=failing.line)
+    return replace(found, owned_path=owned_path)
+
+
+def _ask_or[T, D](call: Call[T], default: D) -> Steps[tuple[T | D, bool]]:
+    """The result or the default, and whether GitHub has answered. A refusal is an answer."""
     try:
-        return (yield from ask(call))
-    except Failure:
-        return None
+        return (yield from ask(call)), True
+    except Failure as failure:
+        return default, isinstance(failure, Rejected)
 
 
 def _list_files(tree: Tree, candidates: Sequence[tuple[Frame, list[Candidate]]]) -> list[str]:
@@ -140,11 +193,6 @@ def _prefer_installed(
     return found
 
 
-def _read_owners(objects: Mapping[str, GitObject], path: str) -> tuple[str, ...]:
-    file = next((objects[each] for each in _CODEOWNERS if each in objects), None)
-    return find_owners(file.text, path) if file and file.text else ()
-
-
 def _read_changes(
     repository: str, tree: Tree, lines: Sequence[FoundLine | None]
 ) -> Steps[tuple[LastChange, ...]]:
@@ -153,7 +201,7 @@ def _read_changes(
     places = dict.fromkeys((each.path, each.line) for each in lines if each and each.is_equal in trusted)
     if not places:
         return ()
-    changes = (yield from _ask_or_none(ReadBlame(repository, tree.commit, tuple(places)))) or ()
+    changes, _ = yield from _ask_or(ReadBlame(repository, tree.commit, tuple(places)), ())
     return (yield from ask(Compute(lambda: tuple(map(_redact, changes)))))
 
 
@@ -173,7 +221,7 @@ def _add_comparison(
     base, head = (next((objects[ref].id for ref in names if ref in objects), "") for names in refs)
     if not base or not head or base == head:
         return found
-    commits = yield from _ask_or_none(CompareCommits(repository, base, head))
+    commits, _ = yield from _ask_or(CompareCommits(repository, base, head), None)
     if commits is not None and not commits:  # It was a rollback, so the comparison would be empty.
         return found
     changes = [replace(each, is_in_release=each.commit in (commits or ())) for each in found.changes]

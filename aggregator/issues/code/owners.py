@@ -1,6 +1,7 @@
 """Reads the owners of a file from CODEOWNERS."""
 
 import re
+from collections.abc import Iterable
 
 from aggregator.issues.creating.consent import may_assign
 
@@ -16,19 +17,24 @@ _OWNER = re.compile(r"@[\w\-]+(?:/[\w.\-]+|\[bot\])?|[^@,;]+@[\w\-][\w.\-]*", re
 _TEAM = re.compile(r"[A-Za-z0-9][\w\-]{0,38}/[\w.\-]{1,60}", re.ASCII)
 
 
-def find_owners(codeowners: str, path: str) -> tuple[str, ...]:
-    """The logins and teams in the last line that matches `path`, without their `@`.
+def find_owners(codeowners: str, paths: Iterable[str]) -> tuple[str, tuple[str, ...]]:
+    """The first of `paths` that has an owner, with its logins and teams without their `@`. Both may be empty.
 
-    The catch-all line is ignored, because it would give one person every issue. E-mail addresses, apps and coding
-    agents are left out.
+    The catch-all line is ignored, because it would give one person every issue. An e-mail address, an app or a coding
+    agent counts as an owner, but is left out of the names.
     """
     from codeowners import CodeOwners  # Many repositories have no such file.
 
     lines = (_COMMENT.sub("", line).strip() for line in codeowners.lstrip("\ufeff").splitlines())
     rules = [line for line in lines if line and line.split()[0] not in _CATCH_ALL]
     owners = CodeOwners("\n".join(line for line in rules if _is_valid(line)))
-    names = dict.fromkeys(name[1:] for kind, name in owners.of(path) if kind != "EMAIL")
-    return tuple(name for name in names if may_assign(name) or _TEAM.fullmatch(name))[:_OWNERS]
+    for path in paths:
+        if found := owners.of(path):
+            names = dict.fromkeys(name[1:] for kind, name in found if kind != "EMAIL")
+            return path, tuple(name for name in names if may_assign(name) or _TEAM.fullmatch(name))[
+                :_OWNERS
+            ]
+    return "", ()
 
 
 def _is_valid(line: str) -> bool:

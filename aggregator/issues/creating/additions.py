@@ -1,4 +1,4 @@
-"""Gives a new issue its assignees, and the labels that rules and environments add.
+"""Gives a new issue the assignees and labels that rules and environments add. For code owners, see `assignment`.
 
 GitHub refuses a whole issue for one bad assignee or label, and the request that creates it is never repeated. So these
 follow in requests of their own, which are safe to repeat. They come before the claim is *filed*: if the process dies
@@ -11,12 +11,10 @@ from functools import partial
 from aggregator.base.text import exact_span
 from aggregator.github.calls import AddAssignees, AddLabels, Issue, Steps, ask, save_decision
 from aggregator.github.failures import Failure, Rejected
-from aggregator.issues.creating.consent import may_assign
 from aggregator.issues.life.closings import is_app
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.task import Outcome
 from aggregator.issues.text import heading
-from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import kinds
 from aggregator.state.triage import Assigned, Labelled
 
@@ -35,15 +33,6 @@ def find_lacking(work: Work, issue: Issue) -> tuple[Names, Names]:
         _without(heading.labels(bundle, settings), (*sent, *issue.labels)),
         _without(heading.assignees(bundle), issue.assignees),
     )
-
-
-def list_owners(work: Work, issue: Issue) -> Names:
-    """The people from CODEOWNERS who may get the issue, in their order. A rule and a person's choice go first."""
-    task = work.task
-    if not work.settings.code_owners or task.bundle.additions.assignees or issue.assignees:
-        return ()
-    found = find_recorded_provenance(work.listed.filed.shared, task.group, task.repository)
-    return tuple(filter(may_assign, found.owners))
 
 
 def begin_additions(work: Work, issue: Issue) -> Steps[None]:
@@ -78,15 +67,11 @@ def _add_lacking(work: Work, issue: Issue) -> Steps[None]:
     labels, logins = find_lacking(work, issue)
     problems: list[str] = []
     is_last = work.retry.tries_left == 1
-    if refused := (yield from _add_each(partial(_assign, work.task.group, issue), logins, is_last)):
+    if refused := (yield from _add_each(partial(assign, work.task.group, issue), logins, is_last)):
         problems.append(
             f"GitHub did not assign {', '.join(map(exact_span, refused))}. "
             "Check the spelling, and that the account has access to this repository."
         )
-    # CODEOWNERS often names people who have left. That is not worth a comment, so the next owner is tried.
-    for owner in list_owners(work, issue):
-        if not (yield from _add_each(partial(_assign, work.task.group, issue), (owner,), is_last)):
-            break
     if refused := (yield from _add_each(partial(_label, issue), labels, is_last)):
         problems.append(f"GitHub did not label this issue with {', '.join(map(exact_span, refused))}.")
     if problems:
@@ -112,7 +97,7 @@ def _add_each(add: Callable[[Names], Steps[Names]], names: Names, is_last: bool)
     return refused
 
 
-def _assign(group: str, issue: Issue, logins: Names) -> Steps[Names]:
+def assign(group: str, issue: Issue, logins: Names) -> Steps[Names]:
     assigned = yield from ask(AddAssignees(issue.repository, issue.number, logins))
     if assigned:  # so that lists show them before the next run
         value = Assigned(issue.number, assigned)

@@ -40,7 +40,8 @@ from aggregator.github.calls import (
 )
 from aggregator.github.claims import Claim
 from aggregator.github.failures import Failure, LabelRejected, NotSent, Rejected, Unsure, is_hidden_pull
-from aggregator.issues.creating.additions import begin_additions, find_lacking, list_owners
+from aggregator.issues.creating.additions import PAUSE, begin_additions, find_lacking
+from aggregator.issues.creating.assignment import assign_new_issue, retry_assignment
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
 from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, Outcome, RetryState
@@ -194,8 +195,10 @@ def create(work: Work, claim: Claim, started: float, post: CreateIssue) -> Steps
     retry.unrecorded = retry.posted = issue.number
     retry.posted_at = issue.created_at
     yield from begin_additions(work, issue)
+    is_assigned = yield from assign_new_issue(listed.filed, task.group, issue)
     held_until = started + settings.create_deadline
-    return (yield from record(work, issue.number, Reason.CREATED, claim, held_until))
+    done = yield from record(work, issue.number, Reason.CREATED, claim, held_until)
+    return done if is_assigned else done._replace(again=PAUSE)
 
 
 def release(claim: Claim, now: float) -> Steps[None]:
@@ -296,11 +299,14 @@ def creation_time(work: Work, number: int) -> float:
 def record_found(work: Work, found: OwnIssue) -> Steps[Outcome]:
     """Record an issue of ours for the group in its marker. If joined groups are split, each keeps its own."""
     marked = work._replace(task=work.task.about(found.group, found.generation))
-    if found.issue.open and (any(find_lacking(work, found.issue)) or list_owners(work, found.issue)):
+    if found.issue.open and any(find_lacking(work, found.issue)):
         head = yield from ask(ReadClaim(work.task.repository, found.group))
         if head and head.state == "creating":  # else it is finished, and people may have changed it
             yield from begin_additions(work, found.issue)
     done = yield from record(marked, found.issue.number, Reason.FOUND)
+    yield from retry_assignment(
+        work.listed.filed, found.group, found.issue, work.settings, work.task.now
+    )
     return done._replace(group=work.task.group)
 
 

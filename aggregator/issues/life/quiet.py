@@ -246,7 +246,9 @@ def _is_automatic(case: Case, issue: Issue, assignment: IssueEvent) -> bool:
     if is_app(assignment.actor):
         return True
     shared = case.filed.shared
-    named = [login for rule in rules_of(shared).all for login in rule.assignees]
-    named += find_recorded_provenance(shared, case.group, case.filed.repository).owners
+    found = find_recorded_provenance(shared, case.group, case.filed.repository)
+    if found.owner_retries and assignment.assignee.lower() in map(str.lower, found.owners):
+        return assignment.actor in (issue.author, case.settings.login)  # A retry may come a day later.
+    named = [*found.owners, *(login for rule in rules_of(shared).all for login in rule.assignees)]
     is_named = assignment.assignee.lower() in map(str.lower, named)
     return is_named and _may_be_from_filer(case, issue, assignment)

@@ -30,7 +30,7 @@ def link_line(found: Provenance, repository_url: str) -> str:
 
 
 def describe_changes(found: Provenance, repository_url: str) -> str:
-    """A list of the last changes, the comparison of the releases, and the teams that own the file."""
+    """A list of the last changes, the comparison of the releases, and the file that decides the owner."""
     by_commit: dict[str, list[LastChange]] = {}
     for change in found.changes:
         by_commit.setdefault(change.commit, []).append(change)
@@ -39,9 +39,19 @@ def describe_changes(found: Provenance, repository_url: str) -> str:
         previous, release = describe_release(comparison.previous), describe_release(comparison.release)
         url = comparison_url(repository_url, comparison)
         items.append(f"[Compare release {release} with {previous}]({url}).")
-    if found.teams:
-        items.append(f"The failing file belongs to {join_with_and(list(map(code_span, found.teams)))}.")
+    if ownership := describe_ownership(found):
+        items.append(ownership)
     return "\n".join(f"- {item}" for item in items)
+
+
+def describe_ownership(found: Provenance) -> str:
+    """Names the file that has decided, and its teams. People are not named, because the issue is assigned to one."""
+    teams = join_with_and(list(map(code_span, found.teams))) if found.teams else ""
+    if not found.owned_path:  # `filing.stack_trace = false` keeps paths out of the issue.
+        return teams and f"The code belongs to {teams}."
+    text = f"{code_span(found.owned_path)} is the innermost file that has an owner in `CODEOWNERS`."
+    subject = "The failing file" if found.owned_path == found.path else "It"
+    return f"{text} {subject} belongs to {teams}." if teams else text
 
 
 def _describe_commit(changes: list[LastChange], found: Provenance, repository_url: str) -> str:

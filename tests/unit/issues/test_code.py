@@ -200,7 +200,7 @@ docs/*           @writer
     ],
 )
 def test_last_matching_line_names_the_owners_except_the_catch_all(path, owners):
-    assert find_owners(CODEOWNERS, path) == owners
+    assert find_owners(CODEOWNERS, [path])[1] == owners
 
 
 @pytest.mark.parametrize(
@@ -208,12 +208,12 @@ def test_last_matching_line_names_the_owners_except_the_catch_all(path, owners):
     ["lena", "@lena ben", "@lena, @ben", "@lena,@ben", "docs@", "@", "@acme/", "@acme/a/b", "/ @ben"],
 )
 def test_line_with_an_invalid_owner_is_skipped(owners):
-    assert find_owners(f"/shop/ @mara\n/shop/cart.py {owners}", "shop/cart.py") == ("mara",)
+    assert find_owners(f"/shop/ @mara\n/shop/cart.py {owners}", ["shop/cart.py"])[1] == ("mara",)
 
 
 def test_line_with_unusual_but_valid_owners_counts():
     text = "/shop/ @mara\n/shop/cart.py\t@lena_acme  o'neil+ci@mail.example.com @acme/web.team\r\n***/*.py @ben"
-    assert find_owners(text, "shop/cart.py") == ("lena_acme", "acme/web.team")
+    assert find_owners(text, ["shop/cart.py"])[1] == ("lena_acme", "acme/web.team")
 
 
 def change(text="Add the cart", line=2, pull=7):

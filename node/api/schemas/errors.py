@@ -40,7 +40,7 @@ class ErrorFilter(_Filters, frozen=True, kw_only=True, omit_defaults=True):
     text: str = ""  # words that must all occur, a pasted message, and filters such as service:shop
     since: str = ""  # such as 7d; empty: the lookback, or with `text` 30 days
     change: Literal["", "new", "rising"] = ""
-    sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
+    sort: Literal["", "new", "count", "users", "last", "trend"] = ""  # empty: by severity
     # A row can have thousands of machines. With `count` it names one only if there is no other.
     list_machines: Literal["all", "count", "none"] = "all"
     # An error is new if it began in this period, such as 7d. The default is 24 hours.
@@ -91,7 +91,8 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     services: dict[str, int]
     releases: dict[str, int]
     environments: dict[str, int] = {}
-    affected: int = 0  # users, within the lookback; an estimate, and 2,000 stands for any higher number
+    # An estimate of the users within the lookback, or with `sort=users` in the filter. 2,000 stands for more, too.
+    affected: int = 0
     first_seen: str
     last_seen: str
     severity: str

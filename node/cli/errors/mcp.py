@@ -127,7 +127,7 @@ class Tools:
         release: str = "",
         machine: str = "",
         environment: str = "",
-        sort: Literal["trend", "new", "count", "last"] = "trend",
+        sort: Literal["trend", "new", "count", "users", "last"] = "trend",
         page: int = 1,
         **filters: Any,
     ) -> str:

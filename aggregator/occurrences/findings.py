@@ -3,6 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
+from itertools import chain
 from typing import Annotated, Literal
 
 import msgspec
@@ -12,11 +13,11 @@ from aggregator.occurrences.occurrence import Heading, Id, Term
 ROWS = 100
 CONDITIONS = 8  # of a question
 ERRORS = 5_000  # that a question names, and that findings count; the rarest are left out
-COMPARED = 2_000  # newest occurrences of each node, whose tags are counted
+COMPARED = 2_000  # newest occurrences of each node, whose tags and fields are counted
 TAGS, VALUES = 30, 30  # the commonest ones stay in findings
 HOSTS = 1_000  # Findings name at most so many hosts.
 SHOWN_VALUES = 3
-REPEATED = 0.2  # a tag says nothing if less of its occurrences share a value with another one
+REPEATED = 0.2  # A tag has no common values if fewer of its occurrences share a value with another one.
 
 Field = Literal["service", "release", "environment", "machine"]
 
@@ -52,6 +53,9 @@ class Findings(msgspec.Struct, frozen=True, omit_defaults=True):
     body: bytes = b""
     # For each machine that has counted errors of other hosts, this has its newest occurrences by host.
     hosts: dict[str, dict[str, int]] = {}
+    # Fields have a total of their own, because occurrences and nodes of earlier releases contribute only tags.
+    compared_fields: int = 0
+    fields: dict[str, TagCounts] = {}
 
     def count(self, signatures: Sequence[str]) -> tuple[int, int]:
         """How many occurrences of these errors match, and how many are kept."""
@@ -64,8 +68,13 @@ def shorten_name(signature: str) -> int:
 
 
 def count_tags(occurrences: Iterable[Mapping[str, str]]) -> dict[str, TagCounts]:
+    """Count the values of tags or of fields."""
+    pairs = Counter(chain.from_iterable(each.items() for each in occurrences))
+    values = defaultdict[str, dict[str, int]](dict)
+    for (name, value), count in pairs.items():
+        values[name][value] = count
     return _add_tags(
-        {name: TagCounts(1, {value: 1}) for name, value in each.items()} for each in occurrences
+        [{name: TagCounts(sum(counts.values()), counts) for name, counts in values.items()}]
     )
 
 
@@ -106,11 +115,13 @@ def combine(question: Question, parts: Sequence[Findings]) -> Findings:
         tags=_add_tags(part.tags for part in parts),
         body=next((part.body for part in parts if part.body), b""),
         hosts=_add_hosts(part.hosts for part in parts),
+        compared_fields=sum(part.compared_fields for part in parts),
+        fields=_add_tags(part.fields for part in parts),
     )
 
 
 def find_common(tags: Mapping[str, TagCounts]) -> dict[str, dict[str, int]]:
-    """The commonest values of each tag. A tag whose values nearly all differ is left out, as that of an order is."""
+    """The commonest values of each tag or field. If nearly all values differ, as order numbers do, it has no entry."""
     return {
         name: dict(Counter(tag.values).most_common(SHOWN_VALUES))
         for name, tag in sorted(tags.items())

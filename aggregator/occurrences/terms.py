@@ -22,7 +22,7 @@ VALUES, FIELDS, READ_VALUE = 200, 30, 200
 DEPTH = 5  # the maximum nesting depth of lists and maps
 
 # These describe the process or the request, or are indexed in another way.
-_NOT_ATTACHED = frozenset(
+NOT_ATTACHED = frozenset(
     """
     arch attributes browser ci command cwd env extra frames_left_out host implementation library logged other_stacks
     packages pid platform python request runtime sender span tags thread trace transaction transaction_source
@@ -72,22 +72,24 @@ def read_fields(record: ErrorRecord) -> dict[str, str]:
     They are the fields of a log call, the arguments of a task, an SDK's extra data, and any context of the program's
     own. A nested value has a name such as `celery-job.args.0`.
     """
-    context = {name: value for name, value in record.context.items() if name not in _NOT_ATTACHED}
+    context = {name: value for name, value in record.context.items() if name not in NOT_ATTACHED}
     extra = {
         name: value for name, value in as_map(record.context.get("extra")).items() if name != "sys.argv"
     }
     sources = (record.log_fields, extra, as_map(record.context.get("attributes")), context)
-    pairs = chain.from_iterable(_flatten("", source, DEPTH) for source in sources)
+    values = chain.from_iterable(flatten("", source, DEPTH) for source in sources)
+    pairs = ((name[1:], str(each)[:READ_VALUE]) for name, each in values if not isinstance(each, float))
     found = dict(sorted(islice(pairs, VALUES), key=lambda pair: not has_id(pair[1])))
     return dict(islice(found.items(), FIELDS))
 
 
-def _flatten(name: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
-    if isinstance(value, str | int):
-        yield name[1:], str(value)[:READ_VALUE]
+def flatten(name: str, value: object, depth: int) -> Iterator[tuple[str, str | float]]:
+    """Yield the texts and numbers in `value`, with names such as `order.items.0`."""
+    if isinstance(value, str | int | float):
+        yield name, value
     elif depth:
         for key, item in as_map(value).items() or enumerate(as_list(value)):
-            yield from _flatten(f"{name}.{key}", item, depth - 1)
+            yield from flatten(f"{name}.{key}", item, depth - 1)
 
 
 def has_id(text: str) -> bool:

@@ -16,6 +16,7 @@ BOLD = "1"
 SEVERITIES = {"critical": "1;31", "high": "31"}  # ANSI styles
 GAP = "  "
 LABEL = 15  # columns that the name of a field usually takes at most
+LONG_LABEL = 24  # the same for a name that a program has chosen
 NARROW = 20  # columns that the last column always has
 
 
@@ -66,6 +67,19 @@ def wrap_fields(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     return [
         pair for name, text in pairs for pair in zip_longest([name], wrap(text, LABEL), fillvalue="")
     ]
+
+
+def indented_fields(pairs: Iterable[tuple[str, str]]) -> str:
+    """The wrapped fields below a heading. A very long name gets a line of its own, so that it moves no other value."""
+    shown = [(safe(name), safe(text)) for name, text in pairs]
+    widths = [display_width(name) for name, _ in shown]
+    width = max((each for each in widths if each <= LONG_LABEL), default=0)
+    lines: list[str] = []
+    for (name, text), name_width in zip(shown, widths, strict=True):
+        values = wrap(text, width + 2 * len(GAP))
+        rows = zip_longest([name], ["", *values] if name_width > width else values, fillvalue="")
+        lines += [GAP + join_cells(row, (width, 0)) for row in rows]
+    return "\n".join(lines)
 
 
 def paint(text: str, style: str) -> str:

@@ -51,6 +51,14 @@ CREATE TABLE unsent (id INTEGER PRIMARY KEY);  -- of a light node
 PRAGMA user_version = 1;
 COMMIT;
 """
+# An earlier release can still use the file. The trigger ensures that its `erase` also removes the fields.
+ADD_FIELDS = """
+BEGIN;
+CREATE TABLE fields (id INTEGER PRIMARY KEY, fields BLOB NOT NULL);  -- MessagePack
+CREATE TRIGGER remove_fields AFTER DELETE ON occurrences BEGIN DELETE FROM fields WHERE id = old.id; END;
+PRAGMA user_version = 2;
+COMMIT;
+"""
 
 
 def open_file(path: Path) -> Connection:
@@ -60,8 +68,9 @@ def open_file(path: Path) -> Connection:
         db.execute("PRAGMA synchronous = NORMAL")
         db.execute("PRAGMA temp_store = MEMORY")
         db.create_function("is_same_release", 2, is_same_release, deterministic=True)
-        if not db.execute("PRAGMA user_version").fetchone()[0]:
-            db.executescript(SCHEMA)
+        (version,) = db.execute("PRAGMA user_version").fetchone()
+        for script in (SCHEMA, ADD_FIELDS)[version:]:
+            db.executescript(script)
     except BaseException:
         db.close()
         raise
@@ -80,6 +89,8 @@ def insert(db: Connection, occurrences: Iterable[Occurrence], *, is_unsent: bool
         ).rowcount:
             db.execute("INSERT INTO bodies VALUES (?, ?)", (id, each.body))
             db.executemany("INSERT INTO terms VALUES (?, ?)", ((term, id) for term in set(each.terms)))
+            if each.fields is not None:
+                db.execute("INSERT INTO fields VALUES (?, ?)", (id, encode(each.fields)))
             if is_unsent:
                 db.execute("INSERT INTO unsent VALUES (?)", (id,))
 
@@ -129,11 +140,13 @@ def put_back(db: Connection, taken: Iterable[Occurrence]) -> None:
 
 def take_unsent(db: Connection, most: int, size: int) -> list[Occurrence]:
     """The newest ones, within `size` bytes. From now on they count as sent."""
-    query = """SELECT heading, tags, terms, body FROM unsent JOIN occurrences USING (id) JOIN bodies USING (id)
+    query = """SELECT heading, tags, terms, body, fields
+        FROM unsent JOIN occurrences USING (id) JOIN bodies USING (id) LEFT JOIN fields USING (id)
         ORDER BY id DESC LIMIT ?"""
     taken: list[Occurrence] = []
-    for heading, tags, terms, body in db.execute(query, (most,)).fetchall():
-        each = Occurrence(decode(heading, type=Heading), decode(tags), decode(terms), body)
+    for heading, tags, terms, body, fields in db.execute(query, (most,)).fetchall():
+        fields = decode(fields) if fields else None
+        each = Occurrence(decode(heading, type=Heading), decode(tags), decode(terms), body, fields)
         if (size := size - each.size) < 0:
             break
         taken.append(each)
@@ -149,12 +162,14 @@ def find(db: Connection, question: Question) -> Findings:
     where, values = _make_conditions(question)
 
     def read(column: str, most: int, after: int = 0, before: int = 0) -> list[bytes]:
-        query = f"""SELECT {column} FROM occurrences WHERE id IN (SELECT id FROM occurrences
+        table = "fields" if column == "fields" else "occurrences"
+        query = f"""SELECT {column} FROM {table} WHERE id IN (SELECT id FROM occurrences
             WHERE {where} AND +id > ? AND +id < ? ORDER BY +id {"" if after else "DESC"} LIMIT ?) ORDER BY id DESC"""
         return [each for (each,) in db.execute(query, (*values, after, before or 2**63 - 1, most))]
 
     headings = read("heading", question.rows, question.after, question.before)
     tags = read("tags", COMPARED) if question.with_tags else []
+    fields = read("fields", COMPARED) if question.with_tags else []
     kept = _count(db, *_make_conditions(Question(question.signatures)))
     return Findings(
         headings=[decode(each, type=Heading) for each in headings],
@@ -163,6 +178,8 @@ def find(db: Connection, question: Question) -> Findings:
         compared=len(tags),
         tags=count_tags(map(decode, tags)),
         hosts=count_hosts(_read_newest(db, question.signatures)) if question.with_tags else {},
+        compared_fields=len(fields),
+        fields=count_tags(map(decode, fields)),
     )
 
 

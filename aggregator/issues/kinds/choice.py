@@ -27,6 +27,11 @@ def find_kind(shared: SharedState, group: str) -> IssueKind:
     return make_kind(group, find_error(shared, joined(shared, group)), find_job(shared, group))
 
 
+def is_watched(shared: SharedState, group: str) -> bool:
+    """Whether a node has found the failure by watching CI or a schedule, so that no program has reported it."""
+    return isinstance(find_kind(shared, group), CiIssue | JobIssue)
+
+
 def kind_of(bundle: Bundle) -> IssueKind:
     """The kind with the state that it had when the bundle was collected."""
     return make_kind(bundle.group, bundle.ci, bundle.job)

@@ -66,6 +66,8 @@ async def add_samples(services: CommonServices, question: Question, found: Findi
         kept=kept,
         compared=len(matching),
         tags=count_tags(each.tags for each in matching),
+        compared_fields=len(matching),
+        fields=count_tags(each.fields or {} for each in matching),
     )
     return combine(question, [found, added])
 

@@ -18,6 +18,7 @@ class OccurrenceFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=
     limit: Annotated[int, msgspec.Meta(ge=1, le=ROWS)] = ROWS
     nearby: bool = False  # ask only the neighbours
     samples: bool = False  # also list the newest samples, which outlive the occurrences
+    job: bool = False  # With a whole error, also return `newest`, which may have personal data.
 
 
 class OccurrenceRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,6 +46,14 @@ class Reach(msgspec.Struct, frozen=True):
     unasked: int = 0  # only neighbours were asked, and so many other nodes are online
 
 
+class NewestOccurrence(msgspec.Struct, frozen=True):
+    row: OccurrenceRow | None = None
+    job: list[
+        tuple[str, str]
+    ] = []  # the names and values of its task or route, tags, fields and request
+    absence: str = ""  # If there is no `row`, this sentence says why.
+
+
 class OccurrenceList(msgspec.Struct, frozen=True, kw_only=True):
     rows: list[OccurrenceRow] = []  # the newest first
     matching: int = 0  # on all pages
@@ -53,6 +62,10 @@ class OccurrenceList(msgspec.Struct, frozen=True, kw_only=True):
     has_newer: bool = False
     common: dict[str, dict[str, int]] = {}  # by tag: its commonest values among the `compared` ones
     compared: int = 0  # the newest of the matching ones
+    common_fields: dict[str, dict[str, int]] = {}  # the same for the fields and the name of the task
+    compared_fields: int = 0  # It is below `compared` if an earlier release has stored some occurrences.
+    distinct: dict[str, int] = {}  # the number of values of each tag and field; 30 stands for more, too
+    newest: NewestOccurrence | None = None  # only if the filter asks for the `job`
     reach: Reach = Reach()
     # For each machine that has counted errors of other hosts, this has its newest occurrences by host, whatever the
     # filter. An unknown host has an empty name.

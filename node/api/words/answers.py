@@ -402,6 +402,8 @@ def first_of(names: Sequence[str], room: int = 40) -> str:
 
 def percent(count: int, total: int) -> str:
     share = count / max(total, 1)
+    if 0.99 < share < 1:
+        return ">99%"
     return "<1%" if 0 < share < 0.01 else f"{share:.0%}"
 
 

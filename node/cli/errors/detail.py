@@ -4,6 +4,7 @@ import textwrap
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
+from typing import TYPE_CHECKING
 
 from aggregator.base.text import plural
 from aggregator.counts.affected import users
@@ -32,7 +33,10 @@ from node.api.words.rules import rule_facts
 from node.cli.command import Answer, Cli
 from node.cli.errors.listing import LINE, errors_table, sparkline
 from node.cli.errors.occurrences import detail_parts
-from node.cli.tables import BOLD, fields, paint, table, wrap_fields
+from node.cli.tables import BOLD, fields, indented_fields, paint, table, wrap, wrap_fields
+
+if TYPE_CHECKING:
+    from node.api.words.job import ShownJob
 
 MEMBERS = 10  # `show` prints this many members of a pattern.
 LOG_LINES = 10  # `show` prints this many log lines of an error, and all lines of an occurrence.
@@ -80,9 +84,9 @@ def show(cli: Cli, name: str, markdown: bool = False, all_frames: bool = False) 
         error_markdown,  # slow to import, and the other commands do without
     )
 
-    listed = OccurrenceFilter(limit=_OCCURRENCES, nearby=True, samples=True) if cli.for_people else None
+    listed = OccurrenceFilter(limit=_OCCURRENCES, nearby=True, samples=True, job=not markdown)
     text = error_markdown if markdown else partial(detail_text, all_frames=all_frames)
-    return Answer(cli.node.show(name, listed, brief=cli.for_people), text)
+    return Answer(cli.node.show(name, listed if cli.for_people else None, brief=cli.for_people), text)
 
 
 def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
@@ -91,7 +95,7 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
     from aggregator.issues.text.advice import advise
     from aggregator.records.facts import describe_shortages
     from aggregator.records.record import ErrorRecord
-    from aggregator.records.traceback_text import list_context
+    from node.api.words.job import choose_job
     from node.cli.errors.stack import trace_lines
 
     if detail.errors and detail.errors[0].outage == detail.group:
@@ -126,8 +130,11 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
         parts.append(fields((name, value) for name, value in links if value))
     if detail.opened:  # The facts of an opened occurrence introduce its stack trace.
         parts += detail_parts(detail)
-    if detail.records:  # --json shows all of them
-        record = msgspec.convert(detail.records[0], ErrorRecord)
+    record = msgspec.convert(detail.records[0], ErrorRecord) if detail.records else None
+    job = choose_job(detail, record)
+    if job.rows or job.note:
+        parts.append(_job_text(job))
+    if record:  # --json shows all of them
         lines = trace_lines(record, all_frames=all_frames)
         heading = [paint(_EXAMPLE, BOLD)] if detail.occurrences.rows and not detail.opened else []
         parts.append("\n".join([*heading, *(line and safe(line) for line in lines)]))
@@ -138,11 +145,18 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
         if record.logs:
             parts.append(_log_text(record.logs, is_whole=bool(detail.opened)))
         # as literals, because a process id is not a count
-        context = list_context(record)
-        parts.append(fields((key, literal(value)) for key, value in context.items() if key != "env"))
+        parts.append(fields((key, literal(value)) for key, value in job.context.items() if key != "env"))
     if not detail.opened:
         parts += detail_parts(detail)
     return "\n\n".join(parts)
+
+
+def _job_text(job: ShownJob) -> str:
+    heading = paint(job.title, BOLD)
+    if source := job.source:
+        heading += f", {safe(source.name)}, {source.at[:19].replace('T', ' ')} UTC"
+    lines = [heading, *wrap(job.note, 0), indented_fields(job.rows)]
+    return "\n".join(filter(None, lines))
 
 
 def _describe_group(detail: Detail) -> list[str]:

@@ -5,19 +5,21 @@ import sys
 from collections.abc import Sequence
 from itertools import chain
 
+from aggregator.records.personal import USER_HASH
 from node.api.schemas.errors import Detail
 from node.api.schemas.occurrences import ROWS, OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
 from node.api.words.answers import NAME, release_text, safe
 from node.api.words.occurrences import (
     NONE_KEPT,
     as_search,
-    common_texts,
     count_text,
+    list_spreads,
     reach_text,
     row_text,
+    spread_text,
 )
 from node.cli.command import Answer, Cli, Usage
-from node.cli.tables import fields, table, wrap, wrap_fields
+from node.cli.tables import BOLD, fields, indented_fields, paint, table, wrap, wrap_fields
 
 SHOWN = 20  # on a terminal without --limit
 WIDE = 120  # columns of a terminal that has room for a whole row
@@ -73,17 +75,23 @@ def reach_lines(reach: Reach | None) -> list[str]:
     return wrap(safe(text), 0) if (text := reach_text(reach)) else []
 
 
+def _common_text(found: OccurrenceList) -> str:
+    spreads = [*list_spreads(found), *list_spreads(found, versions=True)]
+    if not spreads:
+        return ""
+    heading = f"{paint('In common', BOLD)}, among {found.compared:,} occurrences"
+    if 0 < found.compared_fields < found.compared:
+        heading += f" (fields: among {found.compared_fields:,})"
+    return f"{heading}\n{indented_fields((each.name, spread_text(each)) for each in spreads)}"
+
+
 def detail_parts(detail: Detail) -> list[str]:
     """The paragraphs of `show`: what the occurrences have in common, and then the newest ones or the opened one."""
     found, row = detail.occurrences, detail.opened
     command = f"aggregator occurrences {detail.group[:NAME]}"
     facts = [("Occurrences", f"{found.kept:,} kept of {detail.shares.total:,} in total: {command}")]
-    lines = (
-        [fields(wrap_fields([*facts, *common_texts(found)]))]
-        if found.kept or found.reach.unasked
-        else []
-    )
-    parts = ["\n".join([*lines, *reach_lines(found.reach)])]
+    lines = [fields(wrap_fields(facts))] if found.kept or found.reach.unasked else []
+    parts = ["\n".join([*lines, *reach_lines(found.reach)]), _common_text(found)]
     if row:
         own = {
             "Occurrence": f"{row.name}, which stands for {row.count:,}" if row.count > 1 else row.name,
@@ -92,7 +100,7 @@ def detail_parts(detail: Detail) -> list[str]:
             "Release": release_text(row.release),
             "Environment": row.environment,
             "Id": detail.records[0].get("id"),
-            **{name.capitalize(): text for name, text in detail.personal.items()},
+            "User hash": detail.personal.get(USER_HASH),
         }
         parts.append(fields(each for each in own.items() if each[1]))
     elif found.rows:

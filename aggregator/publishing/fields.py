@@ -1,15 +1,23 @@
-"""Reduces the context of a record. Each value counts as a gap with one word, unless it is one of our own facts."""
+"""Reduces the context of a record. Each value counts as a gap with one word, unless it is one of our own facts.
+
+Only the names of fields and tags are published. A key further down may be a person's name, as in
+`{"balances": {"Ada Okafor": 3}}`, so a map of the program is left out as a whole.
+"""
 
 import re
 from collections.abc import Mapping
 from typing import Any
 
+from aggregator.occurrences.job import list_fields
 from aggregator.publishing.text import Reducer
 from aggregator.publishing.vocabulary import Allowed
 from aggregator.records.facts import select_versions
 from aggregator.records.fields import as_list, as_map
 from aggregator.records.hangs import OTHER_STACKS
+from aggregator.records.public import OWN_LIBRARY
+from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
+from aggregator.redact.gaps import OMITTED
 
 _NAME = r"(?!.*\d{7})\S{1,256}"
 _PRODUCT = r"(?:[\w.\-/]++ ){0,3}v?\d++(?:\.[\w.\-+~]++)?(?<!\d{7})|Windows|Linux|Darwin"  # `Mobile Safari 17.1`
@@ -35,33 +43,66 @@ _PROSE = {
     **dict.fromkeys(("transaction", "span", "thread"), Allowed.ORDINARY),
 }
 _SETTING = re.compile(r"env\.[A-Z][A-Z\d_]*+")
-_KEY = re.compile(r"\A(?!.*\d{5})[a-z_][\w.\-]{0,60}+", re.ASCII)
+_KEY = re.compile(r"\A(?!.*\d{5})[a-z_][\w\-]{0,60}+", re.ASCII)
+# We have chosen these nested keys.
+_OWN_KEY = re.compile(
+    r"request\.(?:method|route|status)|task\.(?:name|id)|sender\.(?:uid|gid|pid|spooled|repeated)"
+    rf"|{_SETTING.pattern}"
+)
+_PRINTED_MAP = re.compile(r"(?s)\{[^{}:]*+:.*+")  # `scope` stores a map as text.
 _OWN_FRAMES = re.compile(r"(?:\n  \S+, line \d++, in \S++)*+\Z")
 
 
 def reduce_context(context: Mapping[str, Any], reducer: Reducer) -> dict[str, Any]:
-    return {
-        _reduce_key(str(name), "", reducer): _reduce_field(str(name), value, reducer)
+    reduced = {
+        _reduce_key(str(name), reducer): _reduce_field(str(name), value, reducer)
         for name, value in context.items()
     }
+    # An SDK lists its packages here. With our library, the field belongs to the program.
+    is_own = str(context.get("library")).startswith(OWN_LIBRARY)
+    if not is_own and (versions := select_versions(as_map(context.get("packages")))):
+        reduced["packages"] = versions
+    return reduced
 
 
-def _reduce_key(key: str, path: str, reducer: Reducer) -> str:
-    """A programmer has chosen the names of fields and tags. A key further down may be a customer's login."""
-    if (path in ("", "tags") and _KEY.fullmatch(key)) or _SETTING.fullmatch(f"{path}.{key}"):
-        return key
+def name_fields(record: ErrorRecord, reducer: Reducer) -> list[str]:
+    """Return the top-level keys of the job's fields: `order` for `order.id`. The context shows its own keys."""
+    names: list[str] = []
+    for name, _ in list_fields(record):
+        key, dot, _ = name.partition(".")
+        if key not in record.context or name in record.log_fields:
+            # The dot may also belong to a value, as in `ada.okafor`.
+            names.append(_reduce_words(key, reducer) if dot else _reduce_key(key, reducer))
+    return [name for name in dict.fromkeys(names) if name.strip(OMITTED)]
+
+
+def _reduce_key(key: str, reducer: Reducer) -> str:
+    """A programmer has chosen the name of a field or a tag, unless it looks like a value."""
+    return key if _KEY.fullmatch(key) else _reduce_words(key, reducer)
+
+
+def _reduce_words(key: str, reducer: Reducer) -> str:
     return reducer.reduce(redact_strictly(key), label="key ")
+
+
+def _reduce_map(path: str, items: Mapping[str, Any], reducer: Reducer) -> dict[str, Any] | str:
+    if path == "tags":
+        return {
+            _reduce_key(str(key), reducer): _reduce_field(f"tags.{key}", each, reducer)
+            for key, each in items.items()
+        }
+    own = {
+        key: _reduce_field(f"{path}.{key}", each, reducer)
+        for key, each in items.items()
+        if _OWN_KEY.fullmatch(f"{path}.{key}")
+    }
+    return own if own or not items else OMITTED
 
 
 def _reduce_field(path: str, value: Any, reducer: Reducer) -> Any:
     """`path` has the names that lead to the value, such as `task.id`."""
-    if path == "packages" and (versions := select_versions(as_map(value))):
-        return versions
     if isinstance(value, dict):
-        return {
-            _reduce_key(str(key), path, reducer): _reduce_field(f"{path}.{key}", each, reducer)
-            for key, each in as_map(value).items()
-        }
+        return _reduce_map(path, as_map(value), reducer)
     if isinstance(value, list):
         return [_reduce_field(path, each, reducer) for each in as_list(value)]
     text = str(value)
@@ -84,5 +125,7 @@ def _reduce_text(path: str, text: str, reducer: Reducer) -> str:
         name, newline, frames = text.partition("\n")
         if _OWN_FRAMES.match(newline + frames):
             return reducer.reduce(name) + newline + frames
+    if path not in _PROSE:
+        text = _PRINTED_MAP.sub(OMITTED, text)
     # The name explains a figure, as in `step=120000`. With a colon, `type: ada.okafor` would pass for code.
     return reducer.reduce(text, _PROSE.get(path, Allowed.JARGON), label=f"{path.rpartition('.')[2]}=")

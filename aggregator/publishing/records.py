@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from aggregator.base.text import one_line, restore
 from aggregator.publishing.evidence import choose_format, find_message_format, list_code_words
-from aggregator.publishing.fields import reduce_context
+from aggregator.publishing.fields import name_fields, reduce_context
 from aggregator.publishing.text import Reducer
 from aggregator.publishing.vocabulary import Allowed, is_listed
 from aggregator.records.public import is_from_node, select_public
@@ -60,6 +60,7 @@ def publish_record(record: ErrorRecord, *, everything: bool, with_messages: bool
         messages=messages,
         logs=list(map(publisher.reduce_line, logs)),
         context=context,
+        log_fields=dict.fromkeys(name_fields(record, publisher.reducer), OMITTED),
         fingerprint=list(map(publisher.reduce_logged, public.fingerprint)),
     )
 

@@ -149,7 +149,7 @@ def test_fields_are_gaps_and_facts_stay():
         "type": "…",
         "arguments": ["--for", "….pdf"],
         "notes": ["while it tried to load …"],
-        "balances": {"…": [12.5, "…"]},
+        "balances": "…",
         "tags": {"run": "sweep-Q7x", "plz": "…"},
         "command": "python train.py --lr 3e-4 --for '…'",
     }

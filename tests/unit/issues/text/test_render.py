@@ -161,10 +161,42 @@ def test_context_is_a_table_whose_values_cannot_leave_their_cells():
         "a|b": "x | `y`\nz",
         "ids": list(range(25)),
     }
-    rows = written(record=msgspec.structs.replace(RECORD, context=context)).splitlines()
-    assert "| `tags` | `region: eu`, `db.port: 5432` |" in rows
+    record = msgspec.structs.replace(RECORD, context=context)
+    assert "| `tags` | `region: eu`, `db.port: 5432` |" in written(record=record, variables=True)
+    rows = written(record=record).splitlines()
+    assert "| `tags` | `region: eu`, `db: …` |" in rows
     assert "| `a\\|b` | `x \\| \u02cby\u02cb z` |" in rows
     assert any(row.endswith("`19`, and 5 more |") for row in rows)
+
+
+def test_fields_of_the_job_are_named_by_their_top_level_keys():
+    fields = {"balances.Ada Okafor": "3", "args.0": "asthma", "args.1": "4", "feed_uid": "json"}
+    fields |= {"Ada Okafor": "1", "ada.okafor": "1"}
+    record = msgspec.structs.replace(RECORD, log_fields=fields)
+    text = written(record=record)
+    assert "\nfields: balances, args, feed_uid\n" in text
+    assert not any(each in text.lower() for each in ("okafor", "asthma", "log_fields"))
+    assert "run `aggregator show s1-" in text
+    assert "balances.Ada Okafor: 3" in written(record=record, variables=True)
+
+
+@pytest.mark.parametrize(
+    "context",
+    [
+        {"owed": {"asthma": 3}},
+        {"owed": [{"asthma": 3}]},
+        {"tags": {"owed": {"asthma": 3}}},
+        {"tags": {"owed": "{'asthma': 3, 'cut"}},
+        {"tags": {"owed.okafor": 3}},
+        {"env": {"asthma": 3}},
+        {"packages": {"asthma": "3.5"}, "library": "error-aggregator 0.31.0"},
+        {"extra": {"owed": {"asthma": 3}}, "library": "sentry.python 2.0"},
+    ],
+)
+def test_nested_key_is_published_only_with_all_values(context):
+    record = msgspec.structs.replace(RECORD, context=context)
+    assert not re.search("asthma|okafor", written(record=record))
+    assert re.search("asthma|okafor", written(record=record, variables=True))
 
 
 def test_a_body_has_no_noise():

@@ -142,6 +142,7 @@ class Connection:
 
     def __init__(self, path: str, codec: Codec) -> None:
         self.ready = False  # the node has answered the hello
+        self.keeps_requests = False  # The node's answer has asked for the paths and queries of requests.
         self.closed = False
         self._codec = codec
         self._out = bytearray()

@@ -3,6 +3,9 @@
 A record keeps its number and its bytes, and the node takes exactly the next number. So sending a record again counts
 nothing twice. If the node has lost the session, the records get new numbers in a new one.
 
+The path and query of a request are kept apart from the record's bytes, so they never reach the disk. They are added to
+the record only for a node that has asked for them.
+
 Memory is bounded by the caller: it adds no record while `is_full`, and moves records to disk with `spill`.
 """
 
@@ -12,6 +15,7 @@ import contextlib
 from collections import deque
 from itertools import islice
 
+from aggregator.base import limits
 from aggregator.client.connection import encode_record
 from aggregator.client.spares import SPARES
 from aggregator.client.spool import Spool, is_taken
@@ -26,16 +30,18 @@ if TYPE_CHECKING:
 
 MEMORY_BYTES = 1024 * 1024
 MEMORY_RECORDS = 1_024
+PERSONAL_RECORDS = 256  # While more records wait, a new record loses its path and query.
 SPILL_ATTEMPTS = 3  # A node that does not see the lock may take the file during an attempt.
 
 
 class HeldRecord:
     """A record that is not settled. `frame` is empty while the record is on disk."""
 
-    __slots__ = ("answer", "count", "frame", "was_sent")
+    __slots__ = ("answer", "count", "frame", "personal", "was_sent")
 
-    def __init__(self, frame: bytes, count: int, answer: Answer | None) -> None:
+    def __init__(self, frame: bytes, count: int, answer: Answer | None, personal: Map | None) -> None:
         self.frame = frame
+        self.personal = personal
         self.count = count  # occurrences
         self.answer = answer
         self.was_sent = False
@@ -75,10 +81,11 @@ class Outbox:
         """The first frame of a connection, and of a spool."""
         return self._codec.frame({"hello": 1, "session": self.session})
 
-    def add(self, record: Map, answer: Answer | None = None) -> None:
+    def add(self, record: Map, answer: Answer | None = None, personal: Map | None = None) -> None:
         """Give `record` a number and keep it. Raises `ValueError` if it is too large."""
         frame = encode_record(self._codec, {**record, "seq": self._last() + 1})
-        self._keep(HeldRecord(frame, record.get("count", 1), answer))
+        personal = personal if self.held() < PERSONAL_RECORDS else None
+        self._keep(HeldRecord(frame, record.get("count", 1), answer, personal))
         self.added += 1
 
     def _keep(self, record: HeldRecord) -> None:
@@ -155,12 +162,15 @@ class Outbox:
         self.spool = None
         spool.close()
 
-    def next_frame(self) -> bytes:
+    def next_frame(self, with_personal: bool = False) -> bytes:
         """The next record for the present connection, or b"" if it has got all. Raises `OSError`."""
         if self.sent == self._last():
             return b""
         frame = self._read(self.sent + 1)
         record = self._records[self.in_flight()]
+        if with_personal and record.personal:
+            whole = self._codec.frame({**self._codec.load(frame), "personal": record.personal})
+            frame = whole if len(whole) <= limits.FRAME_BYTES else frame
         if not record.was_sent:
             record.was_sent = True
             self._counters.sent += record.count

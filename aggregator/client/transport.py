@@ -161,7 +161,7 @@ class Transport:
             self._progress_at = now  # from now on the node owes an answer
         while link.takes_more() and self.outbox.in_flight() < WINDOW_RECORDS:
             try:
-                frame = self.outbox.next_frame()
+                frame = self.outbox.next_frame(link.keeps_requests)
             except OSError:
                 self.outbox.drop_all("spool damaged")
                 self._lose(now)
@@ -176,6 +176,7 @@ class Transport:
             self._lose(now)
         elif not link.ready:
             link.ready = self.outbox.resume(answer["next"])
+            link.keeps_requests = answer.get("requests") is True
             self._progress_at = now
             if not link.ready:
                 self.outbox.renew()

@@ -1,4 +1,4 @@
-"""The request and the user of an SDK's event, for `occurrences.requests`. Headers and cookies are never read.
+"""The request and the user of an error, for `occurrences.requests`. Headers and cookies are never read.
 
 They are no part of the record, so only an occurrence can have them.
 """
@@ -6,12 +6,36 @@ They are no part of the record, so only an occurrence can have them.
 import msgspec
 
 from aggregator.base.steps import Slowly
+from aggregator.base.text import UNREADABLE
 from aggregator.records.fields import Map, as_long_text, as_map, as_text, drop_empty
 from aggregator.redact import redact_context_in_steps
 
 USER_HASH = "user hash"
 BODY_BYTES = 4 * 1024
 READ_BYTES = 4 * BODY_BYTES  # so that redaction sees a whole secret at the cut
+
+
+class _Request(msgspec.Struct, gc=False):
+    path: str = ""
+    query: str = ""
+
+
+class _Record(msgspec.Struct, gc=False):
+    """`ErrorRecord` lacks this field, so no sample can have it."""
+
+    personal: _Request = msgspec.field(default_factory=_Request)
+
+
+_decoders = (msgspec.msgpack.Decoder(_Record), msgspec.json.Decoder(_Record))
+
+
+def read_own_request(frame: bytes, json: bool) -> Map:
+    """Read the request that our library has added to a record."""
+    try:
+        request = _decoders[json].decode(frame).personal
+    except UNREADABLE:
+        return {}
+    return drop_empty({"path": _limit(request.path), "query": _limit(request.query)})
 
 
 def read_sentry_request(event: Map) -> Map:

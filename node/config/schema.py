@@ -201,7 +201,7 @@ class Filing(Struct, frozen=True):
     stack_trace: Annotated[bool, "Include stack traces in issues."] = FILING.stack_trace
     code_owners: Annotated[
         bool,
-        "Assign a new issue to the owner of the failing file in CODEOWNERS, unless a rule names an assignee.",
+        "Assign a new issue to the owner in CODEOWNERS of the failing file or a caller, unless a rule assigns it.",
     ] = FILING.code_owners
     closing_grace: Annotated[
         Pause, "How long a newly closed issue stays closed even if its error occurs again."
@@ -528,8 +528,8 @@ class Occurrences(Struct, frozen=True):
     ] = Room("256MiB")
     requests: Annotated[
         bool,
-        "For occurrences from an SDK, also store the request's path, query and body, and the user's id and e-mail "
-        "address.",
+        "Also store the path and query of each occurrence's request. From an SDK, also store the request's body, and "
+        "the user's id and e-mail address.",
     ] = False
 
 

@@ -20,7 +20,8 @@ from aggregator.base.text import one_line
 from aggregator.machines.hosts import read_ran_on
 from aggregator.occurrences.allowance import Allowance
 from aggregator.occurrences.occurrence import SERIALS, make_id, make_occurrence, move_to_host
-from aggregator.records.personal import USER_HASH, redact_personal
+from aggregator.records.fields import Map
+from aggregator.records.personal import USER_HASH, read_own_request, redact_personal
 from aggregator.records.record import BadRecord, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import make_private
@@ -168,9 +169,10 @@ class OccurrenceKeeper:
             whole = unread.read() if unread else frame
             yield
             record = leave_out(decode(whole, json=json), self._settings.config.client)
-            personal = (
-                (yield from redact_personal(unread.personal)) if unread and unread.personal else {}
-            )
+            given: Map = unread.personal if unread else {}
+            if self.keeps_requests and not given:
+                given = read_own_request(whole, json)
+            personal = (yield from redact_personal(given)) if given else {}
             if record.user:
                 personal[USER_HASH] = make_private(record.user)
             record = yield from redact_in_steps(record, sender)

@@ -124,7 +124,9 @@ class SdkReceiver(SentryReceiver):
                 number += 1
                 record = read_exception(event, item.fields, item.resource, self._salt())
                 personal: Map = (
-                    read_otlp_request(read_attributes(item.fields)) if self._keeps_requests else {}
+                    read_otlp_request(read_attributes(item.fields))
+                    if self._batcher.keeps_requests
+                    else {}
                 )
                 key = hash_exception(record, item.fields, user)
                 if is_echo := self._echoes.is_echo(record, item.fields, signal, user):

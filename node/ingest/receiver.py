@@ -379,9 +379,10 @@ class Receiver:
                 connection.hello = None
                 connection.on_failure("storage")
             return
+        welcome = {**self._welcome, "requests": True} if self._batcher.keeps_requests else self._welcome
         for connection, session in zip(greeting, sessions, strict=True):
             connection.resume(session)
-            connection.add({**self._welcome, "next": session.settled})
+            connection.add({**welcome, "next": session.settled})
             self.update(connection)
 
     def update(self, connection: Connection) -> None:

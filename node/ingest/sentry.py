@@ -354,16 +354,12 @@ class SentryReceiver:
             self._remember(key, None)  # its cause was counted
             if cause := self._counted.get(root):
                 self._batcher.escalate(cause, record.severity or severity_of(record), record.ended)
-        personal = read_sentry_request(event) if self._keeps_requests else Map()
+        personal = read_sentry_request(event) if self._batcher.keeps_requests else Map()
         if not is_small:
             return name, with_personal(pack(record), personal), root
         head = msgspec.json.encode(record)
         unread = Unread(len(payload), partial(_read_whole, payload, service, salt, head))
         return name, with_personal(Packed(head, head, unread), personal), root
-
-    @property
-    def _keeps_requests(self) -> bool:
-        return bool(self._batcher.keeper and self._batcher.keeper.keeps_requests)
 
     def _remember(self, key: tuple[int, str], delivery: Delivery | None) -> None:
         self._events[key] = delivery

@@ -70,6 +70,7 @@ class FakeNode:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.manners = Manners()
+        self.keeps_requests = False
         self.records: list[Map] = []
         self.marks: dict[bytes, int] = {}  # session -> highest accepted number
         # all received records, with repeats, as (session, record)
@@ -168,7 +169,8 @@ class FakeNode:
         session = hello["session"]
         peer.session = session if isinstance(session, bytes) else bytes.fromhex(session)
         assert len(peer.session) == 16
-        peer.say({"hello": 1, "node": "fake", "next": self.marks.get(peer.session, 0) + 1})
+        wishes = {"requests": True} if self.keeps_requests else {}
+        peer.say({"hello": 1, "node": "fake", "next": self.marks.get(peer.session, 0) + 1, **wishes})
 
     def _single(self, peer: Peer, record: Map) -> bool:
         if "check_in" in record:

@@ -1,13 +1,13 @@
 """Takes the plain fields of a log call and the arguments of a task, so that a search finds an id among them.
 
-It reads only strings, numbers and UUIDs. The text of any other object may be costly, or may hold a whole customer.
+It reads only strings, numbers, UUIDs, paths and dates. The text of any other object may be costly, or may hold a whole
+customer.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
-import sys
 from itertools import islice
 
 from aggregator.base import limits
@@ -20,6 +20,12 @@ if TYPE_CHECKING:
 CHARS = 2 * limits.NAME_CHARS  # A longer text is left out, because a cut could split a secret.
 DEPTH = 3  # levels of lists and maps
 ITEMS = 100  # In all, only so many are examined.
+_PLAIN_TYPES = frozenset(
+    """
+    builtins.bool builtins.float datetime.date datetime.datetime decimal.Decimal pathlib.PosixPath pathlib.PurePosixPath
+    uuid.UUID
+    """.split()  # noqa: SIM905
+)
 # Each log record has these. Formatters and logging libraries add the others.
 USUAL = frozenset(vars(logging.makeLogRecord({}))) | {
     *("message", "asctime", "color_message", "positional_args", "_from_structlog", "_logger", "_name")
@@ -50,10 +56,16 @@ def _flatten(name: str, value: Any, depth: int) -> Iterator[tuple[str, Any]]:
 
 
 def _show(value: Any) -> str:
-    kind: type = type(value)  # pyright: ignore[reportUnknownVariableType] - `isinstance` would wake a lazy object
+    kind: Any = type(value)  # pyright: ignore[reportUnknownVariableType] - `isinstance` would wake a lazy object
     if issubclass(kind, str):
-        return str.__str__(value) if len(value) <= CHARS and "\n" not in value else ""
-    is_uuid = kind is getattr(sys.modules.get("uuid"), "UUID", None)
-    return (
-        str(value) if is_uuid or kind in (bool, float) or (kind is int and abs(value) < 2**128) else ""
-    )
+        text = str.__str__(value)
+    elif is_plain(kind) or (kind is int and abs(value) < 2**128):
+        text = str(value)
+    else:
+        return ""
+    return text if len(text) <= CHARS and "\n" not in text else ""
+
+
+def is_plain(kind: type) -> bool:
+    """Whether this is a small value type of the standard library. Its name tells that without an import."""
+    return f"{kind.__module__}.{kind.__name__}" in _PLAIN_TYPES

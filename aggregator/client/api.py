@@ -68,7 +68,8 @@ def install(
     environment        where it runs, such as "production" or "staging"
     tags               tags for all errors, such as {"gpu": "A100"}; `AGGREGATOR_TAGS=gpu=A100,zone=north` adds more
     ignore             exception classes or their names, such as [TimeoutError, "shop.OutOfStock"], that are never
-                       reported; this includes their subclasses
+                       reported; this includes their subclasses. "logger:urllib3" ignores the errors that this
+                       logger and its children log
     own_code           installed packages or distributions that are your own code, such as ["shop"]; you need not
                        name the package that makes this call, or those that pip, uv or Poetry has installed from
                        a directory
@@ -213,14 +214,16 @@ def report(
     return record_id
 
 
-def scope(**tags: object) -> Scope:
+def scope(*, user: object = None, **tags: object) -> Scope:
     """Give one job its own log lines and tags: `with aggregator.scope(order=17): …`. It is also a decorator.
 
     An error in the block carries these lines and tags, even if it is caught and logged outside the block. Tags do not
     affect grouping. A nested scope also has the tags of the outer scope. A scope covers the tasks that it starts, and
     work in a `ThreadPoolExecutor`.
+
+    `user` is the id of the person whom the job serves. As in `capture`, only a hash of it is sent, and it is not a tag.
     """
-    return Scope(tags)
+    return Scope(tags, user)
 
 
 def flush(timeout: float = 2.0) -> bool:

@@ -66,9 +66,9 @@ def is_program_frame(frame: FrameType) -> bool:
     )
 
 
-def find_caller() -> FrameType:
-    """The frame of the program that reports or logs something."""
-    frame = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+def find_caller(start: FrameType | None = None) -> FrameType:
+    """The frame of the program that reports or logs something. The search begins at `start`, if it is given."""
+    frame = start or sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
     while frame.f_back is not None:
         module = str(frame.f_globals.get("__name__"))
         if module.partition(".")[0] not in LOGGERS:
@@ -80,7 +80,7 @@ def find_caller() -> FrameType:
 class LogLine:
     """A line of the program's log."""
 
-    __slots__ = ("level", "logger", "own_format", "sent", "site", "template", "text", "time")
+    __slots__ = ("level", "logger", "marks", "own_format", "sent", "site", "template", "text", "time")
 
     def __init__(
         self, time: float, level: str, logger: str, text: str, template: str | None, caller: FrameType
@@ -91,6 +91,7 @@ class LogLine:
         self.text = text[:LINE_CHARS]
         self.template = template  # A line has a format string only if a dependency wrote it.
         self.site = caller.f_code, caller.f_lasti
+        self.marks: Mapping[str, object] = NO_VARIABLES  # See `job_marks`.
         self.sent = ""  # the redacted line, once it was needed
         # The sender thread finds the format together with `sent`, if the program wrote the line.
         self.own_format = ""
@@ -267,6 +268,7 @@ class Capture:
         "message",
         "message_format",
         "other_host",
+        "personal",
         "place",
         "rank",
         "release",
@@ -305,6 +307,7 @@ class Capture:
         self.service: str | None = None
         self.release: str | None = None
         self.user: object = None  # the id of the person who met the error
+        self.personal: Mapping[str, str] = NO_VARIABLES  # the path and query of the request
         self.is_foreign = False  # from the log of another program, so this process is not described
         self.is_from_elsewhere = False  # The error occurred on another machine or before this boot.
         # These two replace the values of this process if a launcher's task has failed. Empty means unknown.

@@ -32,7 +32,7 @@ from aggregator.client.hooks import Hooks
 from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.ignored import is_listed
 from aggregator.client.log_fields import read_log_fields
-from aggregator.client.logs import Logs
+from aggregator.client.logs import Logs, find_user
 from aggregator.client.machine import GAUGE
 from aggregator.client.marks import (
     MARK,
@@ -163,8 +163,9 @@ class Client:
         settings = self.settings
         lines = id(snapshots) if snapshots else hash_places(chain)
         may_fold = options.pop("may_fold", "answer" not in options)
-        origin, user = find_origin(exception, options["handled"], extra)
-        user = user if options.get("user") is None else options["user"]
+        origin, user, personal = find_origin(exception, options["handled"], extra)
+        if (named := options.get("user")) is not None or (named := find_user(exception)) is not None:
+            user = named
         if "task" in origin and not options.get("fingerprint"):
             options["fingerprint"] = name_time_limit(exception, origin["task"]["name"])
         grouping = _grouping(options, self._deployment)
@@ -176,9 +177,11 @@ class Client:
         if not record_id:
             capture = self._new_capture(message, type(exception).__qualname__, options, exception)
             capture.context = {**origin, **capture.context}
-            capture.user, capture.place = user, key[:2] if may_fold else ()
+            capture.user, capture.personal = user, personal
+            capture.place = key[:2] if may_fold else ()
             if settings.log_lines and options.get("logs") is None:
-                capture.log_fields = read_log_fields((*fields, find_task_arguments(), extra))
+                sources = (capture.log_fields, *fields, find_task_arguments(), extra)
+                capture.log_fields = read_log_fields(sources)
             capture.chain = snapshots = snapshots or [
                 ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
                 for each in zip(chain, messages, strict=True)
@@ -228,7 +231,8 @@ class Client:
             may_fold = options.keys().isdisjoint(("place", "answer", "stack_trace", "ended"))
             place = options.pop("place", None) or (caller.f_code.co_filename, caller.f_lineno)
             grouping = type, _grouping(options, self._deployment)
-            key = self.worker.choose_key((place, grouping, (message,)), may_fold=may_fold)
+            user = options.setdefault("user", find_user(None))
+            key = self.worker.choose_key((place, grouping, (message,)), user, may_fold)
             record_id = self.worker.repeat(key, count)
             if not record_id:
                 capture = self._new_capture(message, type, options)
@@ -253,10 +257,12 @@ class Client:
             if value is not None:
                 setattr(capture, name, value)
         capture.context = {name: _cut(value) for name, value in capture.context.items()}
-        lines, tags = self.log.read_with_tags(exception)
-        capture.logs = lines if options.get("logs") is None else tuple(capture.logs)
-        if tags and isinstance(own := capture.context.get("tags", {}), dict):
-            capture.context["tags"] = {**tags, **own}
+        job = self.log.read_job(exception)
+        if options.get("logs") is None:
+            capture.logs, capture.log_fields = job.lines, job.fields
+        capture.logs = tuple(capture.logs)
+        if job.tags and isinstance(own := capture.context.get("tags", {}), dict):
+            capture.context["tags"] = {**job.tags, **own}
         return capture
 
     def capture_end(self, exception: BaseException) -> Answer | None:

@@ -50,9 +50,14 @@ class _Failure:
     def __init__(
         self, owner: UnreadFutures, exception: BaseException, siblings: WeakSet[_Failure]
     ) -> None:
-        lines, tags = owner.log.read_with_tags(exception)
-        context = {"tags": tags} if tags else None
-        self._options = {"logs": lines, "context": context, "thread": threading.current_thread().name}
+        job = owner.log.read_job(exception)
+        self._options = {
+            "logs": job.lines,
+            "log_fields": job.fields,
+            "context": {"tags": job.tags} if job.tags else None,
+            "user": job.user,
+            "thread": threading.current_thread().name,
+        }
         self._owner, self._pid, self._failed_at = owner, os.getpid(), time.monotonic()
         self.exception, self.siblings = exception, siblings
         siblings.add(self)

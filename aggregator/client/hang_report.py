@@ -9,6 +9,7 @@ from types import TracebackType
 from aggregator.base.times import format_duration
 from aggregator.client.capture import ExceptionSnapshot, is_library, name_package
 from aggregator.client.hang import report_hang
+from aggregator.client.job_marks import read_marks
 from aggregator.client.logs import find_log
 from aggregator.client.origin import find_origin
 
@@ -35,8 +36,8 @@ class Circumstances:
     def __init__(self, package: str) -> None:
         self.package = package  # It has opened the block, so it is the program even if it is installed.
         self.thread = threading.current_thread().name
-        self.log = find_log()
-        self.context, self.user = find_origin(Hang(), True, {})
+        self.log, self.marks = find_log(), read_marks()
+        self.context, self.user, self.personal = find_origin(Hang(), True, {})
 
 
 def report_stall(
@@ -47,7 +48,7 @@ def report_stall(
     others: list[tuple[str, list[FrameType]]],
 ) -> None:
     """Report a hang in `frames`. `others` has the names and stacks of the other threads and the awaited tasks."""
-    lines, tags = client.log.read_for_stack(frames, circumstances.log)
+    job = client.log.read_job_of_stack(frames, circumstances.log, circumstances.marks)
     if not client.settings.stack_trace:
         frames, others = [], []
     called = _name_library_call(frames, circumstances.package)
@@ -59,7 +60,7 @@ def report_stall(
     snapshot = ExceptionSnapshot((Hang().with_traceback(traceback), "", 0), message, with_frames=True)
     details = {
         "limit": format_duration(limit),
-        "tags": tags,
+        "tags": job.tags,
         "other_stacks": _describe_others(others, circumstances.package),
     }
     report_hang(
@@ -69,9 +70,11 @@ def report_stall(
         chain=[snapshot],
         place=tuple((frame.f_code, frame.f_lineno) for frame in frames),
         context=circumstances.context | {name: value for name, value in details.items() if value},
-        logs=lines,
+        logs=job.lines,
+        log_fields=job.fields,
         thread=circumstances.thread,
-        user=circumstances.user,
+        user=circumstances.user if job.user is None else job.user,
+        personal=circumstances.personal,
     )
 
 

@@ -53,6 +53,7 @@ class LogCall:
         self.arguments = arguments
         self.extra = extra
         self.fields: Iterable[Mapping[str, Any]] = ()  # structlog keeps its fields apart from `extra`.
+        self.logger = ""  # structlog's own loggers have no name.
         self._given: BaseException | None = None
         self.is_held = False  # its exception is raised further, so its report waits for the outcome
 
@@ -83,6 +84,10 @@ class LogCall:
     def find_caller(self) -> FrameType:
         self._caller = self._caller or find_caller()
         return self._awaiting or self._caller
+
+    def name_logger(self) -> str:
+        """Return the name that the call's log line shows. For a logger without a name, that is the caller's module."""
+        return self.logger or str(self.find_caller().f_globals.get("__name__"))
 
     def read_adapter(self, adapted: object) -> None:
         """Take the call as if the program had given it to a plain logger. The logger has got the message `adapted`."""
@@ -182,8 +187,6 @@ class LogCall:
 def _yield_rendered_fields(call: FrameType, rendered: str) -> Iterator[dict[str, str]]:
     """Yield one map with the given and the bound fields. It is lazy, because a mere repeat needs no fields."""
     sources = [call.f_locals["event_kw"], getattr(call.f_locals.get("self"), "_context", {})]
-    if variables := sys.modules.get("structlog.contextvars"):
-        sources.append(variables.get_contextvars())
     fields = read_log_fields(sources)
     yield {name: text for name, text in fields.items() if keep_rendered_words(text, rendered) == text}
 

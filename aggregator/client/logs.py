@@ -8,7 +8,8 @@ But a request or job is always one call of some function. So we look for that ca
 its local variables. The log is made when it is first needed, and is freed with the call. A traceback still leads to it.
 
 Only work that runs on another stack needs a hook: tasks, another thread's event loop, thread pools and new threads.
-For any other job, the program opens a `Scope`.
+For any other job, the program opens a `Scope`, or marks the job with loguru or structlog (`job_marks`). Marked jobs
+write to the log of their process or thread, and an error leaves out the lines of other jobs.
 
 Known gaps: the log does not follow work into another thread's uvloop, and under uvloop a failed task that nobody awaits
 lacks the lines of its request. A streamed WSGI response shares its request's log only under gunicorn, waitress and the
@@ -26,8 +27,11 @@ from collections import deque
 from contextvars import Context, ContextVar, copy_context
 from weakref import WeakValueDictionary
 
-from aggregator.client.capture import VARIABLE_CHARS, follow_chain
+from aggregator.client.capture import VARIABLE_CHARS
+from aggregator.client.hidden_attributes import attach, find_attached
 from aggregator.client.hosts.coroutines import is_coroutine_function
+from aggregator.client.job_marks import NO_MARKS, has_mark_libraries, is_of_other_job, read_marks
+from aggregator.client.logged.masked_marks import read_unmasked_fields
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,6 +40,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from aggregator.client.capture import LogLine
+    from aggregator.client.job_marks import Marks
 
 KEY = "__aggregator_log__"  # among local variables, in an ASGI scope, on a thread, or on work for a pool
 FUNCTIONS_KNOWN = 8_192  # remembered; then all are forgotten
@@ -92,13 +97,27 @@ ACCESS_LOGGERS = (
 class Log:
     """The lines of one request, job, thread or process. When it is full, the oldest line goes."""
 
-    __slots__ = ("era", "lines", "tags", "within")
+    __slots__ = ("era", "is_shared", "lines", "tags", "user", "within")
 
-    def __init__(self) -> None:
+    def __init__(self, is_shared: bool = False) -> None:
+        self.is_shared = is_shared  # It belongs to a process or thread, which may run many jobs.
         self.era: object = None  # see `Logs.clear`
         self.lines: deque[LogLine] = deque()
         self.tags: dict[str, str] = {}  # only a scope has them
+        self.user: str | None = None  # Only a scope has a user.
         self.within: Log | None = None  # the request or job in which a scope was opened
+
+
+class Job:
+    """What an error learns from the request or job in which it has occurred."""
+
+    __slots__ = ("fields", "lines", "tags", "user")
+
+    def __init__(self, log: Log, lines: tuple[LogLine, ...], marks: Marks) -> None:
+        if marks and log.is_shared:
+            lines = tuple(line for line in lines if not is_of_other_job(line.marks, marks))
+        self.lines, self.tags, self.user = lines, log.tags, log.user
+        self.fields = read_unmasked_fields(marks)
 
 
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
@@ -115,39 +134,35 @@ class Logs:
 
     def __init__(self, length: int) -> None:
         self.length = length
-        self._of_process = Log()
+        self._of_process = Log(is_shared=True)
         self._era = object()
 
     def clear(self) -> None:
         """Forget all lines. Nobody has a list of the logs, so each is emptied when it is next used."""
         self._era = object()
 
-    def append(self, line: LogLine, exception: BaseException | None = None) -> None:
+    def append(self, line: LogLine, marks: Marks, exception: BaseException | None = None) -> None:
         """Keep a line that the caller logs, perhaps about `exception`, unless a log handler writes that line."""
         if not self.length or (log := find_log(exception, _FORWARDED)) is _FORWARDED:
             return
         if log or line.logger not in ACCESS_LOGGERS:
+            line.marks = marks if exception is None else _find_marks(exception)
             self._open(log).append(line)
 
-    def read_with_tags(
-        self, exception: BaseException | None
-    ) -> tuple[tuple[LogLine, ...], dict[str, str]]:
-        log = find_log(exception) or self._of_process
-        return tuple(self._open(log)), log.tags
+    def read_job(self, exception: BaseException | None) -> Job:
+        """Return the job of an error that the caller reports."""
+        return self._make_job(find_log(exception), _find_marks(exception))
 
-    def read(self, exception: BaseException | None = None) -> tuple[LogLine, ...]:
-        """The lines for an error that the caller reports."""
-        return self.read_with_tags(exception)[0]
-
-    def read_for_stack(
-        self, frames: list[FrameType], inherited: Log | None
-    ) -> tuple[tuple[LogLine, ...], dict[str, str]]:
-        """Return the lines and tags of another thread or task. `frames` is its stack, outermost first."""
+    def read_job_of_stack(self, frames: list[FrameType], inherited: Log | None, marks: Marks) -> Job:
+        """Return the job of another thread or task. `frames` is its stack, outermost first."""
         for reference in _open_scopes.valuerefs():
             if scope := reference():
                 inherited = scope.find_log_in(frames) or inherited
-        log = _search(reversed(frames), inherited) or self._of_process
-        return tuple(self._open(log)), log.tags
+        return self._make_job(_search(reversed(frames), inherited), marks)
+
+    def _make_job(self, log: Log | None, marks: Marks) -> Job:
+        log = log or self._of_process
+        return Job(log, tuple(self._open(log)), marks if self.length else NO_MARKS)
 
     def _open(self, log: Log | None) -> deque[LogLine]:
         log = log or self._of_process
@@ -161,20 +176,26 @@ class Logs:
 class Scope:
     """See `api.scope`. It is for one task or thread at a time."""
 
-    def __init__(self, tags: Mapping[str, object]) -> None:
+    has_named_users = False  # Until a scope has a user, a repeated error need not look for its scope.
+
+    def __init__(self, tags: Mapping[str, object], user: object = None) -> None:
         self._frame: FrameType | None = None
         self._tags: dict[str, str] = {}
         for name, value in tags.items():
             with contextlib.suppress(Exception):  # its text cannot be shown
                 self._tags[name] = str(value)[:VARIABLE_CHARS]
+        self._user: str | None = None
+        if user is not None:
+            with contextlib.suppress(Exception):
+                self._user, Scope.has_named_users = str(user), True
 
     def __call__(self, job: Callable[..., Any]) -> Callable[..., Any]:
         def run(*args: Any, **kwargs: Any) -> Any:
-            with Scope(self._tags):
+            with Scope(self._tags, self._user):
                 return job(*args, **kwargs)
 
         async def run_async(*args: Any, **kwargs: Any) -> Any:
-            with Scope(self._tags):
+            with Scope(self._tags, self._user):
                 return await job(*args, **kwargs)
 
         return functools.wraps(job)(run_async if is_coroutine_function(job) else run)
@@ -194,7 +215,9 @@ class Scope:
 
     def _begin(self) -> None:
         self._outer, self._log = _of_task.get(), Log()
-        self._log.tags = (find_log() or self._log).tags | self._tags
+        outer = find_log() or self._log
+        self._log.tags = outer.tags | self._tags
+        self._log.user = outer.user if self._user is None else self._user
         with contextlib.suppress(Exception):
             self._frame = sys._getframe(2)  # pyright: ignore[reportPrivateUsage]
             _open_scopes[id(self)] = self
@@ -206,28 +229,38 @@ class Scope:
         _open_scopes.pop(id(self), None)
         if _of_task.get() is self._log:  # the garbage collector may close a coroutine in any task
             _of_task.set(self._outer)
-        with contextlib.suppress(Exception):
-            if exception is not None and not _find_left_scope(exception):
-                left = vars(exception)[KEY] = _LeftScope()
-                left.log = self._log
+        if exception is not None:
+            attach(exception, "log", self._log)
 
 
-class _LeftScope(list[None]):
-    """Marks an exception for whatever reports it later. To `pickle` and to JSON encoders, it is an empty list."""
-
-    log: Log
-
-    def __reduce__(self) -> tuple[type, tuple[()]]:
-        return list, ()
+def find_user(exception: BaseException | None) -> str | None:
+    """Return the user of the scope of an error that the caller reports."""
+    log = find_log(exception) if Scope.has_named_users else None
+    return log and log.user
 
 
-def _find_left_scope(exception: BaseException) -> Log | None:
-    """The innermost scope that the exception, or one that it wraps, has left."""
-    for each, link, _ in follow_chain(exception):
-        if link == "context":  # the next job may run while this one is handled
-            break
-        if isinstance(left := getattr(each, "__dict__", {}).get(KEY), _LeftScope):
-            return left.log
+def _find_marks(exception: BaseException | None) -> Marks:
+    """Return the marks of the job that runs now, and those of the block that `exception` has left."""
+    if exception is None or not has_mark_libraries():
+        return read_marks()
+    try:
+        context = _find_ended_context(exception)
+        marks = read_marks() if context is None else context.copy().run(read_marks)
+        return {**marks, **(find_attached(exception, "marks") or {})}
+    except Exception:  # The error matters more than its marks.
+        return NO_MARKS
+
+
+def _find_ended_context(exception: BaseException) -> Context | None:
+    """Return the context of the task or thread that `exception` has ended, unless that is the running context."""
+    callers = list(_walk_stack())
+    if any((_roles.get(id(each.f_code)) or _learn_role(each))[0] is STRAY for each in callers):
+        return _find_context_of_task(callers) or Context()
+    for frame in _walk_traceback(exception):
+        if frame.f_code.co_qualname == "Runner.run" and frame.f_globals["__name__"] == "asyncio.runners":
+            return frame.f_locals["context"]
+        if frame.f_code.co_qualname == "Thread._bootstrap_inner":
+            return frame.f_locals["self"]._context
     return None
 
 
@@ -243,7 +276,7 @@ def find_log(exception: BaseException | None = None, in_handler: Log | None = No
         if exception is None or (running and running is in_handler):
             return running or _find_log_of_thread()
         return (
-            _find_left_scope(exception)
+            find_attached(exception, "log")
             or running
             or _search(_walk_traceback(exception))
             or _find_log_of_thread()
@@ -335,14 +368,19 @@ def _find_log_of_thread() -> Log | None:
 
 
 def _find_log_of_task(frames: list[FrameType]) -> Log | None:
-    """The log of the task or callback whose failure asyncio handles in one of `frames`."""
+    context = _find_context_of_task(frames)
+    return None if context is None else context.get(_of_task)
+
+
+def _find_context_of_task(frames: list[FrameType]) -> Context | None:
+    """The context of the task or callback whose failure asyncio handles in one of `frames`."""
     handlers = [frame for frame in frames if frame.f_code.co_name == "call_exception_handler"]
     if not handlers:
         return None
     about = handlers[0].f_locals["context"]
     # A plain future has no `get_context()`.
     parts = gc.get_referents(about.get("future"), about.get("task"), about.get("handle"))
-    return next((part.get(_of_task) for part in parts if isinstance(part, Context)), None)
+    return next((part for part in parts if isinstance(part, Context)), None)
 
 
 def share_with_tasks(application: Any) -> None:
@@ -397,7 +435,7 @@ def share_with_pools(module: Any) -> None:
 
 def separate_threads(module: Any) -> None:
     """Give a thread that a request makes a log of its own, because it may go on to work for other requests."""
-    _give_log(module.Thread, lambda _: Log())
+    _give_log(module.Thread, lambda _: Log(is_shared=True))
 
 
 def _give_log(kind: Any, choose: Callable[[Log], Log]) -> None:

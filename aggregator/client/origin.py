@@ -1,7 +1,7 @@
 """Finds the web request, background task and user that an error belongs to, after it has occurred.
 
 Frameworks keep them in local variables of functions that are still running, or that the traceback contains. So nothing
-must be recorded while requests succeed. Paths and query values stay in the program, because they may name a person.
+must be recorded while requests succeed. The path and the query may name a person, so they are not part of the context.
 """
 
 from __future__ import annotations
@@ -10,6 +10,8 @@ import contextlib
 import sys
 from itertools import pairwise
 from traceback import walk_tb
+
+from aggregator.client.capture import MESSAGE_CHARS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,19 +37,24 @@ WEB = (
 FRAMES = 200  # that are searched
 
 
-def find_origin(exception: BaseException, handled: bool, extra: Map) -> tuple[Map, object]:
-    """Return fields for the context of the record, and the id of the user. `extra`: the fields of a log record."""
+def find_origin(exception: BaseException, handled: bool, extra: Map) -> tuple[Map, object, Map]:
+    """Return fields for the record's context, the id of the user, and the request's path and query.
+
+    `extra` has the fields of a log record.
+    """
     context: Map = {}
+    personal: Map = {}
     user: object = None
     if not sys.modules.keys().isdisjoint(WEB):
         request, user = _find_request(exception, extra.get("request"))
+        personal = {name: text for name in ("path", "query") if (text := request.pop(name, ""))}
         if request and not handled:  # otherwise the program may still answer 200
             request["status"] = extra.get("status_code", 500)
         if request:
             context["request"] = request
     if task := _find_task(extra):
         context["task"] = task
-    return context, user
+    return context, user, personal
 
 
 def _find_request(exception: BaseException, logged: Any) -> tuple[Map, object]:
@@ -95,19 +102,21 @@ def _frames(exception: BaseException) -> Iterator[FrameType]:
 
 
 def _read_request(request: Any) -> tuple[Map, object]:
-    """Method and route of a request object, a WSGI environment or an ASGI scope, and the id of its user."""
+    """Describe a request object, a WSGI environment or an ASGI scope, and return the id of its user, too."""
     try:
         if hasattr(request, "keys"):
             return _read_map(request)
         attributes: Map = request.__dict__
         if "resolver_match" in attributes:  # Django
             user = getattr(attributes.get("_cached_user"), "pk", None)
-            return _describe(request.method, getattr(request.resolver_match, "route", None)), user
+            route = getattr(request.resolver_match, "route", None)
+            return _describe(request.method, route, request.path, request.META.get("QUERY_STRING")), user
         if hasattr(request, "url_rule"):
             flask: Any = sys.modules["flask"]
             # Flask-Login has loaded it; `get_id()` could query a database
             user = flask.g.get("_login_user") if flask.has_app_context() else None
-            return _describe(request.method, getattr(request.url_rule, "rule", None)), _read_id(user)
+            route, path = getattr(request.url_rule, "rule", None), request.root_path + request.path
+            return _describe(request.method, route, path, request.query_string), _read_id(user)
         return _read_map(attributes["scope"])  # Starlette
     except Exception:  # another object with the same name
         return {}, None
@@ -117,11 +126,16 @@ def _read_map(request: Map) -> tuple[Map, object]:
     if hasattr(request.get("werkzeug.request"), "url_rule"):
         return _read_request(request["werkzeug.request"])
     if "REQUEST_METHOD" in request:
-        return _describe(request["REQUEST_METHOD"]), None
+        # WSGI decodes the bytes of a path as Latin-1.
+        path = f"{request.get('SCRIPT_NAME', '')}{request.get('PATH_INFO', '')}".encode(
+            "latin-1", "replace"
+        )
+        return _describe(request["REQUEST_METHOD"], None, path, request.get("QUERY_STRING")), None
     # since FastAPI 0.137, the route itself lacks the prefix of its router
     whole = request.get("fastapi", {}).get("effective_route_context")
     route = getattr(whole, "path", None) or getattr(request.get("route"), "path", None)
-    return _describe(request["method"], route), _read_id(request.get("user"))
+    described = _describe(request["method"], route, request.get("path"), request.get("query_string"))
+    return described, _read_id(request.get("user"))
 
 
 def _read_id(user: object) -> object:
@@ -129,15 +143,21 @@ def _read_id(user: object) -> object:
     return known.get("id") or known.get("username")
 
 
-def _describe(method: str, route: str | None = None) -> Map:
-    return {"method": method, "route": route} if route else {"method": method}
+def _describe(method: str, route: str | None, path: object, query: object) -> Map:
+    described = {"method": method, "path": _read_text(path), "query": _read_text(query)}
+    return described | {"route": route} if route else described
+
+
+def _read_text(value: object) -> str:
+    text = value.decode(errors="replace") if type(value) is bytes else value
+    return text[:MESSAGE_CHARS] if type(text) is str else ""
 
 
 def _find_task(extra: Map) -> Map:
     """The task of Celery or RQ that this thread works on, or that a log record is about."""
     with contextlib.suppress(Exception):
-        if "job_id" in extra:  # RQ has forgotten its failed job already
-            return {"name": str(extra.get("func")), "id": extra["job_id"]}
+        if "job_id" in extra and "func" in extra:  # RQ has forgotten its failed job already.
+            return {"name": str(extra["func"]), "id": extra["job_id"]}
         if state := sys.modules.get("celery._state"):
             task = state.get_current_task()
             return {"name": task.name, "id": task.request.id} if task else {}

@@ -24,8 +24,10 @@ from aggregator.client.authors.formats import find_author_frame, find_format
 from aggregator.client.capture import LINE_CHARS, LogLine
 from aggregator.client.hosts.forks import notice_fork
 from aggregator.client.ignored import is_complaint
+from aggregator.client.job_marks import read_marks
 from aggregator.client.log_call import LogCall, find_exception
 from aggregator.client.log_fields import USUAL
+from aggregator.client.logged.masked_marks import note_loguru_line, note_structlog_line
 from aggregator.client.logged.masking import GivenRecord, choose_text, copy_record, read_text
 from aggregator.client.logged.structlog_calls import find_structlog_call, read_structlog_line
 from aggregator.client.logs import hide_own_frame
@@ -137,7 +139,7 @@ class Loggers:
                 author = find_author_frame(depth=4)
                 template = find_format(given.msg, record.pathname, author)
                 line = LogLine(record.created, given.levelname, record.name, text, template, author)
-                self._log.append(line, find_exception(given.exc_info, line.text))
+                self._log.append(line, read_marks(), find_exception(given.exc_info, line.text))
             if given.error and not self._is_noise(given.error, text):
                 self._errors.report(_read_record(given.error, record, text))
         except Exception:  # The program must be able to log.
@@ -203,6 +205,8 @@ class Loggers:
     def _keep_loguru_line(self, record: Any, text: str) -> None:
         notice_fork()
         level, logger = record["level"].name, str(record["name"])
+        if marks := read_marks():
+            note_loguru_line(marks, record["extra"])
         # The four nearest frames are this method, `_on_loguru_record`, `emit_record` and loguru's `_log`.
         if "structlog" in sys.modules and (call := find_structlog_call(depth=5)):
             self._keep_structlog_line(call, text, level)
@@ -212,7 +216,7 @@ class Loggers:
         if template == "" and "template" not in record:
             template = find_format(_read_loguru_call().get("message"), file, author)
         line = LogLine(time.time(), level, logger, text, template, author)
-        self._log.append(line, find_exception(record["exception"], line.text))
+        self._log.append(line, marks, find_exception(record["exception"], line.text))
 
     def hook_structlog(self, output: Any) -> None:
         """These loggers do not use `logging`. The first one is the default."""
@@ -252,10 +256,14 @@ class Loggers:
         return None
 
     def _keep_structlog_line(self, call: FrameType, rendered: str, level: str, logger: str = "") -> None:
-        with contextlib.suppress(Exception):  # The error matters more than its line.
+        try:
+            if marks := read_marks():
+                note_structlog_line(marks, rendered)
             if self._log.length and (line := read_structlog_line(call, rendered, level, logger)):
                 exc_info = call.f_locals["event_kw"].get("exc_info")
-                self._log.append(line, find_exception(exc_info, line.text))
+                self._log.append(line, marks, find_exception(exc_info, line.text))
+        except Exception:  # noqa: S110 - The error matters more than its line, and `suppress` slows down every line.
+            pass
 
 
 def _move_into(module: Any, wrapper: Callable[..., None]) -> Callable[..., None]:
@@ -282,6 +290,7 @@ def _read_record(given: logging.LogRecord, handled: logging.LogRecord, text: str
     for name in fields.keys() - USUAL:
         fields[name] = getattr(handled, name, None)
     call = LogCall(text, template, exc_info, given.args, fields)
+    call.logger = given.name
     if template and handled.msg is not given.msg:  # A filter may have masked a part of an f-string.
         call.set_format(template, is_filled=True)
     call.read_adapter(given.msg)
@@ -291,8 +300,8 @@ def _read_record(given: logging.LogRecord, handled: logging.LogRecord, text: str
 def _choose_loguru_sinks(handler: Any) -> tuple[Sequence[Any], bool]:
     """Return the handlers that get the record now, and whether the library should read it afterwards."""
     call = _read_loguru_call()
-    if (served := call.get(_SERVED_SINKS)) is not None:
-        return () if handler in served else (handler,), False
+    if _SERVED_SINKS in call:  # On a frame's variables, a failed `get` takes much longer.
+        return () if handler in call[_SERVED_SINKS] else (handler,), False
     sinks = list(getattr(call.get("core"), "handlers", {}).values())
     if handler not in sinks:  # Another thread may have removed it meanwhile.
         sinks = [handler]
@@ -321,6 +330,7 @@ def _read_loguru_record(record: Any, text: str) -> LogCall:
     }
     extra = {**record.get("extra", {}), **fields}
     logged = LogCall(text, "", record["exception"], arguments, extra)
+    logged.logger = str(record["name"])
     # Keywords may be mere fields. The markup of colours is replaced like a gap.
     format = given if isinstance(given, str) else ""
     is_filled = (

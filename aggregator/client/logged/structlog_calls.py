@@ -92,11 +92,10 @@ def read_structlog_line(call: FrameType, rendered: str, level: str, logger: str)
     if event is None:  # The call has only fields.
         return None
     # Without `PositionalArgumentsFormatter`, the output shows the event as it was given.
-    texts = (fill_in(event, arguments), str(event)) if arguments else (str(event),)
-    text = next((each for each in texts if is_rendered(each, rendered)), None)
-    if text is None:
+    text = fill_in(event, arguments)
+    if not is_rendered(text, rendered) and not is_rendered(text := str(event), rendered):
         return None
-    caller = find_awaiting_caller() or find_caller()
+    caller = find_awaiting_caller() or find_caller(call)
     author = find_author_frame(frame=caller)
     template = find_format(event, "", author)
     if template == "":

@@ -186,6 +186,56 @@ def test_structlog_names_the_same_caller_with_and_without_the_library(tmp_path):
         )
 
 
+MARKS = """
+import asyncio, contextvars, copy, gc, inspect, json, logging, pickle, traceback, weakref
+import aggregator, loguru, structlog
+from structlog.contextvars import bind_contextvars, bound_contextvars, clear_contextvars, reset_contextvars
+early = loguru.logger.contextualize(task="early")
+aggregator.install("shop")
+gc.disable()
+loguru.logger.remove()
+loguru.logger.add(print, format="{message} {extra}")
+structlog.configure(processors=[structlog.contextvars.merge_contextvars, structlog.processors.JSONRenderer()])
+class Parcel:
+    def __repr__(self): print("shown"); return "parcel"
+    def __eq__(self, other): print("compared"); return False
+class Refused(Exception):
+    def __init__(self, code=0): self.code = code
+def refuse(parcel):
+    loguru.logger.info("weighed")
+    structlog.get_logger().info("labelled")
+    logging.warning("late")
+    raise Refused(409)
+for job in (loguru.logger.contextualize, bound_contextvars, lambda **_: aggregator.scope(user=7)):
+    parcel = Parcel()
+    reference = weakref.ref(parcel)
+    try:
+        with job(task="ship", parcel=parcel, batch={"parcels": [parcel]}): refuse(parcel)
+    except Refused as error:
+        print(traceback.format_exc(), vars(error), json.dumps(vars(error)), Refused(**vars(error)).code)
+        print(pickle.loads(pickle.dumps(error)).__dict__, copy.deepcopy(error).__dict__)
+        print(b"aggregator" in pickle.dumps(error))
+    del parcel
+    print(reference() is None)
+try: early(refuse)(None)
+except Refused: print(traceback.format_exc())
+block, tokens = loguru.logger.contextualize(task="moved"), bind_contextvars(task="moved")
+block.__enter__()
+def leave(): block.__exit__(None, None, None)
+for end in (leave, lambda: reset_contextvars(**tokens), lambda: clear_contextvars(1)):
+    try: contextvars.Context().run(end)
+    except (TypeError, ValueError) as error: print(traceback.format_tb(error.__traceback__), type(error))
+print(inspect.signature(clear_contextvars), clear_contextvars(), structlog.contextvars.get_contextvars())
+aggregator.report("the belt is slow")
+"""
+
+
+def test_marks_of_a_job_change_neither_output_nor_exceptions_nor_lifetimes(tmp_path):
+    alone, watched = run_twice(tmp_path, MARKS)
+    assert alone.returncode == 0, alone.stderr
+    assert (watched.stdout, watched.stderr) == (alone.stdout, alone.stderr)
+
+
 FUTURES = """
 import gc, sys, traceback, weakref, aggregator
 aggregator.install("shop")

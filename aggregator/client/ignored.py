@@ -124,6 +124,11 @@ def is_listed(exception: BaseException, names: Collection[str]) -> bool:
     return bool(members) and all(is_listed(member, names) for member in members)
 
 
+def is_logger_listed(logger: str, names: Collection[str]) -> bool:
+    """Whether `names` has this logger or one of its parents: `logger:urllib3` covers `urllib3.connectionpool`."""
+    return any(f"logger:{logger}.".startswith(f"{name}.") for name in names)
+
+
 def _resolve(name: str) -> object:
     """Packages export their classes under shorter names, such as `requests.Timeout`."""
     module, _, attribute = name.rpartition(".")

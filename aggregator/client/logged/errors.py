@@ -31,7 +31,7 @@ from types import TracebackType
 from aggregator.client.authors.follow_ups import FollowUps
 from aggregator.client.authors.places import find_place
 from aggregator.client.capture import find_caller, is_library, name_package, read_message
-from aggregator.client.ignored import is_callers_mistake, is_listed, is_stop
+from aggregator.client.ignored import is_callers_mistake, is_listed, is_logger_listed, is_stop
 from aggregator.client.log_call import LogCall
 from aggregator.client.logged.caught import find_caught_bug, find_step_failure
 from aggregator.client.look_ahead import shows_exception_next
@@ -184,7 +184,9 @@ class LoggedErrors:
         try:
             if "structlog" in sys.modules and hook == "logging":
                 call.read_structlog()
-            self._report_call(call, hook)
+            ignored = self._client.settings.ignore
+            if not (ignored and hook == "logging" and is_logger_listed(call.name_logger(), ignored)):
+                self._report_call(call, hook)
         except Exception:
             self._hooks.guard.count_drop()
         finally:

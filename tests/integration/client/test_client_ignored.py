@@ -154,6 +154,31 @@ def test_variable_lists_exceptions_too(tmp_path):
     assert count(records) == {"KeyError": 1}
 
 
+LOGGERS = """
+import loguru, structlog
+logging.getLogger("urllib3").error("parent")
+try: weigh()
+except KeyError: logging.getLogger("urllib3.pool").exception("child")
+logging.getLogger("urllib3_extra").error("neighbour")
+structlog.wrap_logger(logging.getLogger("urllib3")).error("wrapped")
+exec("own.error('loguru'); plain.error('structlog')", {
+    "__name__": "urllib3.retry", "own": loguru.logger, "plain": structlog.get_logger()
+})
+try: 1 / 0
+except ZeroDivisionError:
+    logging.getLogger("urllib3").exception("raised again")
+    raise
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("ignore", ["[OSError, 'logger:urllib3']", "'OSError, Logger: urllib3.*'"])
+def test_listed_logger_and_its_children_report_nothing_but_keep_their_lines(tmp_path, ignore):
+    records = report(tmp_path, LOGGERS, f", ignore={ignore}")
+    assert count(records) == {"neighbour": 1, "ZeroDivisionError": 1}
+    assert records[0]["logs"][0].endswith("urllib3: parent")
+
+
 @pytest.mark.long
 def test_exec_does_not_report_a_listed_exception_that_ends_the_program(tmp_path):
     (tmp_path / "job.py").write_text(HEAD.format(", ignore=[KeyError]") + "weigh()")

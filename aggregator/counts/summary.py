@@ -78,9 +78,8 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
     # By service: the latest key of `windows` or `days` whose count is a lower bound. Most errors have None.
     undercounted: dict[str, int] | None = None
     may_stall: bool = False  # See `Tally.may_stall`.
-    affected: bytes | None = (
-        None  # the users of all its counts; None in a summary that 0.35.0 or earlier stored
-    )
+    # This bitmap has the users of all its counts. It is None in a summary that 0.35.0 or earlier has stored.
+    affected: bytes | None = None
 
     def describe(self, counted: Tally | Total) -> None:
         """Take over times, names and affected users."""

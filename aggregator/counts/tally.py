@@ -64,7 +64,7 @@ class Seen(msgspec.Struct, frozen=True):
     cause: str = ""  # see `aggregator.signature.cause`
     ended: bool = False  # the error ended its program
     at_least: bool = False  # the sender drops repeats without counting them
-    may_stall: bool = False  # That sender is a server, so the count may never grow.
+    may_stall: bool = False  # See `Tally.may_stall`.
 
 
 class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -93,7 +93,8 @@ class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
     cause: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{0,32}\Z")] = ""  # the latest one
     ended: bool = False  # an occurrence ended its program
     at_least: bool = False  # a sender drops repeats, so `count` is a lower bound
-    may_stall: bool = False  # That sender is a server, so `count` may never grow.
+    # A long-running server drops the repeats, so `count` may stay at 1 however often the error occurs.
+    may_stall: bool = False
 
     @property
     def key(self) -> Key:

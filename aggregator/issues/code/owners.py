@@ -31,9 +31,8 @@ def find_owners(codeowners: str, paths: Iterable[str]) -> tuple[str, tuple[str, 
     for path in paths:
         if found := owners.of(path):
             names = dict.fromkeys(name[1:] for kind, name in found if kind != "EMAIL")
-            return path, tuple(name for name in names if may_assign(name) or _TEAM.fullmatch(name))[
-                :_OWNERS
-            ]
+            usable = [name for name in names if may_assign(name) or _TEAM.fullmatch(name)]
+            return path, tuple(usable[:_OWNERS])
     return "", ()
 
 

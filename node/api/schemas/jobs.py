@@ -23,7 +23,8 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     muted: bool
     # A job with missing machines has a second row, which names them, as in `web2 and web3`.
     missing: str = ""
-    error: str = ""  # If the last run failed, this is the name of its error, as far as the times tell.
+    # If the last run has failed, this names the error that was reported at the time of that run.
+    error: str = ""
 
 
 class JobList(msgspec.Struct, frozen=True):

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 MESSAGE_CHARS = limits.MESSAGE_CHARS + 512
 LINE_CHARS = limits.LOG_LINE_CHARS + 512
 VARIABLE_CHARS = 1_000
+FIELD_CHARS = 2 * limits.NAME_CHARS  # A longer field is left out, because a cut could split a secret.
 HALF = limits.FRAMES // 2
 NOTES = 10
 INNERMOST = 3  # frames
@@ -43,6 +44,12 @@ NO_VARIABLES: dict[str, str] = {}
 PACKAGES = FOLDERS
 STANDARD_LIBRARY = ("<frozen ", os.path.dirname(os.__file__) + os.sep)
 LOGGERS = ("aggregator", "contextlib", "logging", "loguru", "structlog", "traceback", "rich")
+_PLAIN_TYPES = frozenset(
+    """
+    builtins.bool builtins.float datetime.date datetime.datetime decimal.Decimal pathlib.PosixPath pathlib.PurePosixPath
+    uuid.UUID
+    """.split()  # noqa: SIM905
+)
 
 
 def is_library(file: str) -> bool:
@@ -50,6 +57,11 @@ def is_library(file: str) -> bool:
     if file in targets or any(folder in file for folder in PACKAGES):
         return not is_installed_own(file)
     return file.startswith(STANDARD_LIBRARY)
+
+
+def is_plain(kind: type) -> bool:
+    """Whether this is a small value type of the standard library. Its name tells that without an import."""
+    return f"{kind.__module__}.{kind.__name__}" in _PLAIN_TYPES
 
 
 def name_package(frame: FrameType) -> str:

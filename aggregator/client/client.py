@@ -32,6 +32,7 @@ from aggregator.client.hooks import Hooks
 from aggregator.client.hosts.forks import notice_fork, reset_after_fork
 from aggregator.client.ignored import is_listed
 from aggregator.client.log_fields import read_log_fields
+from aggregator.client.logged.masked_marks import read_unmasked_fields
 from aggregator.client.logs import Logs, find_user
 from aggregator.client.machine import GAUGE
 from aggregator.client.marks import (
@@ -253,14 +254,15 @@ class Client:
         thread = options.get("thread") or threading.current_thread().name
         capture = Capture(id, time.time(), thread, message, type)
         capture.settings = self.settings
+        marks = options.pop("marks", {})  # A caller that gives the log lines may also give their marks.
         for name, value in options.items():
             if value is not None:
                 setattr(capture, name, value)
         capture.context = {name: _cut(value) for name, value in capture.context.items()}
         job = self.log.read_job(exception)
         if options.get("logs") is None:
-            capture.logs, capture.log_fields = job.lines, job.fields
-        capture.logs = tuple(capture.logs)
+            capture.logs, marks = job.lines, job.marks
+        capture.logs, capture.log_fields = tuple(capture.logs), read_unmasked_fields(marks)
         if job.tags and isinstance(own := capture.context.get("tags", {}), dict):
             capture.context["tags"] = {**job.tags, **own}
         return capture

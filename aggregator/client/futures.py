@@ -53,7 +53,7 @@ class _Failure:
         job = owner.log.read_job(exception)
         self._options = {
             "logs": job.lines,
-            "log_fields": job.fields,
+            "marks": job.marks,
             "context": {"tags": job.tags} if job.tags else None,
             "user": job.user,
             "thread": threading.current_thread().name,

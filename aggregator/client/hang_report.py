@@ -71,7 +71,7 @@ def report_stall(
         place=tuple((frame.f_code, frame.f_lineno) for frame in frames),
         context=circumstances.context | {name: value for name, value in details.items() if value},
         logs=job.lines,
-        log_fields=job.fields,
+        marks=job.marks,
         thread=circumstances.thread,
         user=circumstances.user if job.user is None else job.user,
         personal=circumstances.personal,

@@ -15,8 +15,8 @@ from contextvars import ContextVar, copy_context
 from itertools import islice
 from types import FunctionType
 
+from aggregator.client.capture import FIELD_CHARS, is_plain
 from aggregator.client.hidden_attributes import attach
-from aggregator.client.log_fields import CHARS, is_plain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -59,11 +59,11 @@ def read_marks() -> Marks:
 def _copy_value(value: Any, depth: int = _DEPTH) -> object:
     """Return something that is equal for equal values, and that refers to no object of the program."""
     kind: Any = type(value)  # pyright: ignore[reportUnknownVariableType] - `isinstance` would wake a lazy object
-    if kind is int or (kind is str and len(value) <= CHARS) or is_plain(kind):
+    if kind is int or (kind is str and len(value) <= FIELD_CHARS) or is_plain(kind):
         return value
     if issubclass(kind, str):
         text = str.__str__(value)
-        return text if len(text) <= CHARS else hash(text).to_bytes(8, signed=True)
+        return text if len(text) <= FIELD_CHARS else hash(text).to_bytes(8, signed=True)
     if kind is dict and depth:
         items = islice(value.items(), _ITEMS)
         return {key: _copy_value(item, depth - 1) for key, item in items if type(key) in (str, int)}

@@ -11,21 +11,15 @@ import logging
 from itertools import islice
 
 from aggregator.base import limits
+from aggregator.client.capture import FIELD_CHARS, is_plain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
     from typing import Any
 
-CHARS = 2 * limits.NAME_CHARS  # A longer text is left out, because a cut could split a secret.
 DEPTH = 3  # levels of lists and maps
 ITEMS = 100  # In all, only so many are examined.
-_PLAIN_TYPES = frozenset(
-    """
-    builtins.bool builtins.float datetime.date datetime.datetime decimal.Decimal pathlib.PosixPath pathlib.PurePosixPath
-    uuid.UUID
-    """.split()  # noqa: SIM905
-)
 # Each log record has these. Formatters and logging libraries add the others.
 USUAL = frozenset(vars(logging.makeLogRecord({}))) | {
     *("message", "asctime", "color_message", "positional_args", "_from_structlog", "_logger", "_name")
@@ -63,9 +57,4 @@ def _show(value: Any) -> str:
         text = str(value)
     else:
         return ""
-    return text if len(text) <= CHARS and "\n" not in text else ""
-
-
-def is_plain(kind: type) -> bool:
-    """Whether this is a small value type of the standard library. Its name tells that without an import."""
-    return f"{kind.__module__}.{kind.__name__}" in _PLAIN_TYPES
+    return text if len(text) <= FIELD_CHARS and "\n" not in text else ""

@@ -31,7 +31,6 @@ from aggregator.client.capture import VARIABLE_CHARS
 from aggregator.client.hidden_attributes import attach, find_attached
 from aggregator.client.hosts.coroutines import is_coroutine_function
 from aggregator.client.job_marks import NO_MARKS, has_mark_libraries, is_of_other_job, read_marks
-from aggregator.client.logged.masked_marks import read_unmasked_fields
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -111,13 +110,12 @@ class Log:
 class Job:
     """What an error learns from the request or job in which it has occurred."""
 
-    __slots__ = ("fields", "lines", "tags", "user")
+    __slots__ = ("lines", "marks", "tags", "user")
 
     def __init__(self, log: Log, lines: tuple[LogLine, ...], marks: Marks) -> None:
         if marks and log.is_shared:
             lines = tuple(line for line in lines if not is_of_other_job(line.marks, marks))
-        self.lines, self.tags, self.user = lines, log.tags, log.user
-        self.fields = read_unmasked_fields(marks)
+        self.lines, self.marks, self.tags, self.user = lines, marks, log.tags, log.user
 
 
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)

@@ -330,7 +330,7 @@ def _read_loguru_record(record: Any, text: str) -> LogCall:
     }
     extra = {**record.get("extra", {}), **fields}
     logged = LogCall(text, "", record["exception"], arguments, extra)
-    logged.logger = str(record["name"])
+    logged.logger = str(record.get("name"))
     # Keywords may be mere fields. The markup of colours is replaced like a gap.
     format = given if isinstance(given, str) else ""
     is_filled = (

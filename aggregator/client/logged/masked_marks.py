@@ -41,10 +41,10 @@ def note_loguru_line(marks: Marks, extra: Mapping[str, object]) -> None:
 
 def read_unmasked_fields(marks: Marks) -> dict[str, str]:
     fields: dict[str, str] = {}
-    for name, value in marks.items():
+    for name in sorted(marks):  # The order of context variables is random.
         with contextlib.suppress(Exception):  # In doubt, a mark is not stored.
             select = _select_of_structlog if name.startswith(STRUCTLOG) else _select_of_loguru
-            fields |= select(name, value)
+            fields |= select(name, marks[name])
     return fields
 
 

@@ -48,9 +48,8 @@ class Reach(msgspec.Struct, frozen=True):
 
 class NewestOccurrence(msgspec.Struct, frozen=True):
     row: OccurrenceRow | None = None
-    job: list[
-        tuple[str, str]
-    ] = []  # the names and values of its task or route, tags, fields and request
+    # These are the names and values of its task or route, tags, fields and request.
+    job: list[tuple[str, str]] = []
     absence: str = ""  # If there is no `row`, this sentence says why.
 
 

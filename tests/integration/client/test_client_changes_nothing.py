@@ -195,7 +195,8 @@ aggregator.install("shop")
 gc.disable()
 loguru.logger.remove()
 loguru.logger.add(print, format="{message} {extra}")
-structlog.configure(processors=[structlog.contextvars.merge_contextvars, structlog.processors.JSONRenderer()])
+render = structlog.processors.JSONRenderer(sort_keys=True)  # The order of context variables is random.
+structlog.configure(processors=[structlog.contextvars.merge_contextvars, render])
 class Parcel:
     def __repr__(self): print("shown"); return "parcel"
     def __eq__(self, other): print("compared"); return False

@@ -60,8 +60,9 @@ def list_terms(
     words = list(dict.fromkeys([*filter(None, ids), *filter(_is_id, parts)]))[:WORDS]
     words += tags.values()
     users = filter(None, (personal.get(USER_HASH), personal.get("e-mail")))
-    named_ids = ((name.rpartition(".")[2], text) for name, text in fields.items() if has_id(text))
-    pairs = [*tags.items(), *named_ids][: TAGS + 1]
+    task = as_text(as_map(record.context.get("task")).get("name"))
+    named = [(name.rpartition(".")[2], text) for name, text in fields.items()]
+    pairs = [*tags.items(), *([("task", task)] if task else []), *named][: TAGS + 1]
     pairs += read_version_tags(record, tags).items()
     return sorted({*map(word_term, words), *map(user_term, users), *(tag_term(*each) for each in pairs)})
 

@@ -71,7 +71,7 @@ def wrap_fields(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
 
 def indented_fields(pairs: Iterable[tuple[str, str]]) -> str:
     """The wrapped fields below a heading. A very long name gets a line of its own, so that it moves no other value."""
-    shown = [(safe(name), safe(text)) for name, text in pairs]
+    shown = [(safe(name), safe(text.replace("\n", "\\n"))) for name, text in pairs]
     widths = [display_width(name) for name, _ in shown]
     width = max((each for each in widths if each <= LONG_LABEL), default=0)
     lines: list[str] = []

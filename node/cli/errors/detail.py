@@ -136,7 +136,9 @@ def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
         parts.append(_job_text(job))
     if record:  # --json shows all of them
         lines = trace_lines(record, all_frames=all_frames)
-        heading = [paint(_EXAMPLE, BOLD)] if detail.occurrences.rows and not detail.opened else []
+        title = _EXAMPLE if job.is_of_record else "Another occurrence, from the newest release"
+        is_introduced = detail.opened or (job.source and job.is_of_record)
+        heading = [paint(title, BOLD)] if detail.occurrences.rows and not is_introduced else []
         parts.append("\n".join([*heading, *(line and safe(line) for line in lines)]))
         if shortages := describe_shortages(record):
             parts.append(textwrap.fill(shortages, LINE))

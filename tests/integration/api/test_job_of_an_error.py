@@ -147,6 +147,29 @@ async def test_error_and_occurrence_begin_with_the_job_and_show_each_value_once(
         await worker.queries.show(name(1), replace(FOR_PEOPLE, before="soon"))
 
 
+async def test_stack_trace_belongs_to_the_job_unless_a_sample_has_a_newer_release(worker):
+    lamps, tables = (
+        replace(fail({"feed": each}), message=f"bad row in {each}") for each in ("lamps", "tables")
+    )
+    worker.keep(1, encode(lamps))
+    worker.report(lamps, tables)
+    text = detail_text(await worker.show())
+    assert "  feed  tables\n\nError: bad row in tables" in text
+
+    worker.occurrences.add(make(2, replace(fail({"feed": "chairs"}), release="0.9")))
+    text = detail_text(await worker.show())
+    assert (
+        "  feed  chairs\n\nAnother occurrence, from the newest release\nError: bad row in lamps" in text
+    )
+
+
+async def test_each_shared_value_leads_to_its_occurrences(worker):
+    worker.report(*(fail({"shard": each}, task={"name": f"feeds.{each}"}) for each in "dad"))
+    for text in ("shard:d", "task:feeds.d"):
+        detail = await worker.queries.show(name(1), replace(FOR_PEOPLE, text=text))
+        assert detail.occurrences.matching == 2
+
+
 async def test_error_without_a_job_has_no_section(worker):
     worker.report(fail(pid=1))
     worker.keep(1, encode(fail(pid=1)))
@@ -184,7 +207,7 @@ async def test_job_is_called_expired_only_if_it_is(worker, monkeypatch):
         assert (await worker.show()).occurrences.newest is None
 
     light = OccurrenceFinder(SimpleNamespace(occurrences=worker.occurrences))
-    assert "A full node may" in (await light.find_newest([name(1)], 0, is_erased=False)).absence
+    assert "A full node may" in (await light.find_newest([name(1)], 0, is_erased=False))[0].absence
     worker.config = replace(worker.config, occurrences=replace(worker.config.occurrences, size=0))
     assert "occurrences.size" in await explain()
     worker.eraser.add({scope_of_service("shop"): milliseconds(worker.clock.time)})
@@ -229,7 +252,13 @@ async def test_fields_and_the_task_have_shares_that_stay_out_of_markdown(worker)
         ("order", "30 or more values"),
     ]
     assert "  customer  30 or more values" in detail_text(detail)
-    assert not any("shard" in error_markdown(detail, sdk_variables=each) for each in (True, False))
+    without_shares = replace(
+        detail, occurrences=replace(detail.occurrences, common_fields={}, distinct={})
+    )
+    for each in (True, False):
+        assert error_markdown(detail, sdk_variables=each) == error_markdown(
+            without_shares, sdk_variables=each
+        )
     assert percent(999, 1000) == ">99%"
 
 

@@ -20,11 +20,13 @@ from aggregator.base.text import one_line
 from aggregator.machines.hosts import read_ran_on
 from aggregator.occurrences.allowance import Allowance
 from aggregator.occurrences.occurrence import SERIALS, make_id, make_occurrence, move_to_host
+from aggregator.occurrences.terms import read_route
 from aggregator.records.fields import Map
 from aggregator.records.personal import USER_HASH, read_own_request, redact_personal
 from aggregator.records.record import BadRecord, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.redact import make_private
+from aggregator.redact.routes import hide_route_secrets
 from aggregator.reporters.foreign import ThisMachine
 from aggregator.state.erasures import Erasures, milliseconds
 from node.clock import PAUSE, Slice
@@ -173,6 +175,8 @@ class OccurrenceKeeper:
             if self.keeps_requests and not given:
                 given = read_own_request(whole, json)
             personal = (yield from redact_personal(given)) if given else {}
+            if "path" in personal:
+                personal["path"] = hide_route_secrets(personal["path"], read_route(record))
             if record.user:
                 personal[USER_HASH] = make_private(record.user)
             record = yield from redact_in_steps(record, sender)

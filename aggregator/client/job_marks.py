@@ -12,6 +12,7 @@ from __future__ import annotations
 import sys
 import weakref
 from contextvars import ContextVar, copy_context
+from enum import Enum
 from itertools import islice
 from types import FunctionType
 
@@ -64,6 +65,8 @@ def _copy_value(value: Any, depth: int = _DEPTH) -> object:
     if issubclass(kind, str):
         text = str.__str__(value)
         return text if len(text) <= FIELD_CHARS else hash(text).to_bytes(8, signed=True)
+    if issubclass(kind, Enum):
+        return value._name_
     if kind is dict and depth:
         items = islice(value.items(), _ITEMS)
         return {key: _copy_value(item, depth - 1) for key, item in items if type(key) in (str, int)}

@@ -6,7 +6,7 @@ hook keeps the line (`logs.FORWARDER`). A line of structlog is read in the logge
 
 A line is read after the program's handlers have run, because their filters may mask it (`masking`).
 
-The three wrappers repeat their `try` statement, because a shared function would add a frame to the program's stack.
+The wrappers repeat their `try` statement, because a shared function would add a frame to the program's stack.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from aggregator.client.log_fields import USUAL
 from aggregator.client.logged.masked_marks import note_loguru_line, note_structlog_line
 from aggregator.client.logged.masking import GivenRecord, choose_text, copy_record, read_text
 from aggregator.client.logged.structlog_calls import find_structlog_call, read_structlog_line
-from aggregator.client.logs import hide_own_frame
+from aggregator.client.logs import hide_own_frame, replace_method
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -134,7 +134,8 @@ class Loggers:
             # The three nearest frames are this method, `call_handlers` and `Logger.handle`.
             if "structlog" in sys.modules and (call := find_structlog_call(depth=4)):
                 if record.levelno >= logging.INFO:
-                    self._keep_structlog_line(call, text, given.levelname, record.name)
+                    is_final = "_logger" not in vars(record)  # See `hook_structlog_formatter`.
+                    self._keep_structlog_line(call, text, given.levelname, record.name, is_final)
             else:
                 author = find_author_frame(depth=4)
                 template = find_format(given.msg, record.pathname, author)
@@ -255,9 +256,11 @@ class Loggers:
                 return self._errors.begin(LogCall(str(rendered), "", None, (), {}))
         return None
 
-    def _keep_structlog_line(self, call: FrameType, rendered: str, level: str, logger: str = "") -> None:
+    def _keep_structlog_line(
+        self, call: FrameType, rendered: str, level: str, logger: str = "", is_final: bool = True
+    ) -> None:
         try:
-            if marks := read_marks():
+            if (marks := read_marks()) and is_final:
                 note_structlog_line(marks, rendered)
             if self._log.length and (line := read_structlog_line(call, rendered, level, logger)):
                 exc_info = call.f_locals["event_kw"].get("exc_info")
@@ -266,7 +269,24 @@ class Loggers:
             pass
 
 
-def _move_into(module: Any, wrapper: Callable[..., None]) -> Callable[..., None]:
+def hook_structlog_formatter(module: Any) -> None:
+    """A `ProcessorFormatter` runs its processors on a copy of the record, so only its result shows what they mask."""
+    format = module.ProcessorFormatter.format
+
+    def format_record(formatter: Any, record: logging.LogRecord) -> str:
+        try:
+            rendered = format(formatter, record)
+        except BaseException as exception:
+            hide_own_frame(exception)
+            raise
+        if "_logger" in vars(record) and (marks := read_marks()):  # structlog has made the record.
+            note_structlog_line(marks, rendered)
+        return rendered
+
+    replace_method(module.ProcessorFormatter, "format", _move_into(module, format_record))
+
+
+def _move_into(module: Any, wrapper: Callable[..., Any]) -> Callable[..., Any]:
     """Return `wrapper` as a function that claims to belong to the module that it hooks.
 
     A handler may search the stack for the program's log call. loguru's `InterceptHandler` skips the frames of

@@ -7,6 +7,7 @@ its marks. So the evidence is what recent lines have shown of the marks, and oth
 from __future__ import annotations
 
 import contextlib
+import logging
 import sys
 from collections import deque
 
@@ -60,8 +61,17 @@ def _select_of_structlog(name: str, value: object) -> dict[str, str]:
     if line and line[0] == value:
         return select_shown(value, line[1])
     was_masked = line and select_shown(*line) != flatten(line[0])
-    processors = sys.modules["structlog"].get_config()["processors"]
-    return {} if was_masked or _has_custom(processors, "structlog") else flatten(value)
+    return {} if was_masked or _has_custom(_list_processors(), "structlog") else flatten(value)
+
+
+def _list_processors() -> list[Callable[..., Any] | None]:
+    """Return the processors of structlog's configuration, and those of each `ProcessorFormatter`."""
+    processors = list(sys.modules["structlog"].get_config()["processors"])
+    for reference in list(vars(logging)["_handlerList"]):
+        formatter = getattr(reference(), "formatter", None)
+        processors += getattr(formatter, "processors", ())
+        processors += getattr(formatter, "foreign_pre_chain", None) or ()
+    return processors
 
 
 def _select_of_loguru(name: str, value: object) -> dict[str, str]:

@@ -83,12 +83,13 @@ def test_error_has_the_marks_and_the_lines_of_its_own_job(tmp_path, library):
 @each_library
 def test_marks_of_any_type_tell_jobs_apart_without_calling_the_programs_objects(tmp_path, library):
     program = """
-        import pathlib, uuid
+        import enum, pathlib, uuid
         class Task:
             def __eq__(self, other): raise SystemExit("it was compared")
         values = {
             "map": lambda n: {"id": n}, "object": lambda n: Task(), "long": lambda n: str(n) * 5000,
             "path": lambda n: pathlib.Path(f"in/{n}.csv"), "uuid": lambda n: uuid.UUID(int=n),
+            "kind": lambda n: enum.Enum("Kind", "MAIL FEED BILL")(n + 1),
             "loss": lambda n: float("nan") if n == 2 else 0.5,
         }
         for name, make in values.items():
@@ -99,11 +100,12 @@ def test_marks_of_any_type_tell_jobs_apart_without_calling_the_programs_objects(
                     if n == 2: aggregator.report(name)
     """
     found = report_jobs(tmp_path, library, program)
-    assert [lines for lines, _ in found.values()] == [["job 2"]] * 6
+    assert [lines for lines, _ in found.values()] == [["job 2"]] * 7
     assert {name: text for _, fields in found.values() for name, text in fields.items()} == {
         "map.id": "2",
         "path": "in/2.csv",
         "uuid": "00000000-0000-0000-0000-000000000002",
+        "kind": "BILL",
         "loss": "nan",
     }
 
@@ -122,11 +124,23 @@ MASKS = {
         ])
     """,
 }
+MASKS["formatter"] = """
+        def mask(_, __, event):
+            return event | {"contact": "***"} if "@" in event.get("contact", "") else event
+        formatter = structlog.stdlib.ProcessorFormatter
+        structlog.configure(
+            processors=[structlog.contextvars.merge_contextvars, formatter.wrap_for_formatter],
+            logger_factory=structlog.stdlib.LoggerFactory(),
+        )
+        logging.basicConfig(level=logging.INFO)
+        processors = [formatter.remove_processors_meta, mask, structlog.processors.JSONRenderer()]
+        logging.root.handlers[0].setFormatter(formatter(processors=processors))
+"""
 
 
 @pytest.mark.long
-@each_library
-def test_mark_that_the_program_masks_is_not_stored(tmp_path, library):
+@pytest.mark.parametrize("place", MASKS)
+def test_mark_that_the_program_masks_is_not_stored(tmp_path, place):
     program = """
         def run(name, contact, work):
             try:
@@ -139,7 +153,7 @@ def test_mark_that_the_program_masks_is_not_stored(tmp_path, library):
         run("masked", "ada@shop.example", lambda: own.info("started"))
         with job(task="inside", contact="ada@shop.example"): own.error("inside")
     """
-    found = report_jobs(tmp_path, library, MASKS[library] + program)
+    found = report_jobs(tmp_path, place.replace("formatter", "structlog"), MASKS[place] + program)
     assert "ada" not in str(found)
     assert found["shown"][1] == {"task": "shown", "contact": "Zoë"}
     assert found["silent"][1] == {}  # No line has shown what the program does to these values.

@@ -222,6 +222,7 @@ def scope(*, user: object = None, **tags: object) -> Scope:
     work in a `ThreadPoolExecutor`.
 
     `user` is the id of the person whom the job serves. As in `capture`, only a hash of it is sent, and it is not a tag.
+    A scope with a user begins with the earlier lines of the request, task or scope around it.
     """
     return Scope(tags, user)
 

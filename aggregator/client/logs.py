@@ -216,6 +216,9 @@ class Scope:
         outer = find_log() or self._log
         self._log.tags = outer.tags | self._tags
         self._log.user = outer.user if self._user is None else self._user
+        # A request may learn its user halfway through, and its earlier lines still explain the error.
+        if self._user is not None and not outer.is_shared:
+            self._log.lines, self._log.era = outer.lines.copy(), outer.era
         with contextlib.suppress(Exception):
             self._frame = sys._getframe(2)  # pyright: ignore[reportPrivateUsage]
             _open_scopes[id(self)] = self

@@ -34,6 +34,20 @@ def test_user_of_a_scope_is_hashed_for_each_kind_of_error(tmp_path):
 
 
 @pytest.mark.long
+def test_scope_within_a_request_keeps_its_earlier_lines_but_not_those_of_other_scopes(tmp_path):
+    program = """
+        def app(environ, start_response):
+            log.warning("loaded the cart")
+            with aggregator.scope(user="otto"): log.warning("served")
+            with aggregator.scope(user="kim"): log.error("no invoice")
+        log.warning("started")
+        app({}, None)
+    """
+    (record,) = report(tmp_path, program)
+    assert [line.partition(": ")[2] for line in record["logs"]] == ["loaded the cart", "no invoice"]
+
+
+@pytest.mark.long
 def test_users_of_a_storm_are_counted(tmp_path):
     program = """
         for turn in range(3000):

@@ -50,8 +50,7 @@ def describe_ownership(found: Provenance) -> str:
     if not found.owned_path:  # `filing.stack_trace = false` keeps paths out of the issue.
         return teams and f"The code belongs to {teams}."
     text = f"{code_span(found.owned_path)} is the innermost file that has an owner in `CODEOWNERS`."
-    subject = "The failing file" if found.owned_path == found.path else "It"
-    return f"{text} {subject} belongs to {teams}." if teams else text
+    return f"{text} It belongs to {teams}." if teams else text
 
 
 def _describe_commit(changes: list[LastChange], found: Provenance, repository_url: str) -> str:

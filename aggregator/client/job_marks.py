@@ -14,6 +14,7 @@ import weakref
 from contextvars import ContextVar, copy_context
 from enum import Enum
 from itertools import islice
+from operator import is_
 from types import FunctionType
 
 from aggregator.client.capture import FIELD_CHARS, is_plain
@@ -36,6 +37,7 @@ _HOOK = "_aggregator_hook"
 # The hooks replace these two with the variables of the libraries.
 _of_loguru: ContextVar[Marks] = ContextVar("no_loguru", default=NO_MARKS)
 _of_structlog: Mapping[str, object] = {}
+_plain_context = NO_MARKS  # See `_copy_loguru_context`.
 
 
 def has_mark_libraries() -> bool:
@@ -44,17 +46,27 @@ def has_mark_libraries() -> bool:
 
 def read_marks() -> Marks:
     """Return the marks of the job that runs now. The names of structlog's marks keep their prefix."""
-    marks: dict[str, object] = {}
     try:
-        for name, value in _of_loguru.get().items():
-            marks[name] = _copy_value(value)
+        marks = _of_loguru.get()
+        if marks and marks is not _plain_context:
+            marks = _copy_loguru_context(marks)
         if _of_structlog:
+            marks = {**marks}
             for variable, value in copy_context().items():
-                if variable.name.startswith(STRUCTLOG) and value is not ...:
-                    marks[variable.name] = _copy_value(value)
-    except Exception:  # noqa: S110 - Another thread may change a map, and the error matters more than its marks.
-        pass
-    return marks or NO_MARKS
+                if value is not ... and (name := variable.name).startswith(STRUCTLOG):
+                    marks[name] = _copy_value(value)
+    except Exception:  # Another thread may change a map, and the error matters more than its marks.
+        return NO_MARKS
+    return marks
+
+
+def _copy_loguru_context(context: Marks) -> Marks:
+    """loguru never changes a context, so one with only plain values serves all lines of its block without a copy."""
+    global _plain_context
+    copy = {name: _copy_value(value) for name, value in context.items()}
+    if all(map(is_, copy.values(), context.values())):
+        _plain_context = context
+    return copy
 
 
 def _copy_value(value: Any, depth: int = _DEPTH) -> object:

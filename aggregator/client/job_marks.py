@@ -64,7 +64,7 @@ def _copy_loguru_context(context: Marks) -> Marks:
     """loguru never changes a context, so one with only plain values serves all lines of its block without a copy."""
     global _plain_context
     copy = {name: _copy_value(value) for name, value in context.items()}
-    if all(map(is_, copy.values(), context.values())):
+    if all(map(is_, copy.values(), context.values(), strict=True)):
         _plain_context = context
     return copy
 

@@ -262,7 +262,8 @@ class Client:
         job = self.log.read_job(exception)
         if options.get("logs") is None:
             capture.logs, marks = job.lines, job.marks
-        capture.logs, capture.log_fields = tuple(capture.logs), read_unmasked_fields(marks)
+        capture.logs = tuple(capture.logs)
+        capture.log_fields = {**read_unmasked_fields(marks), **capture.log_fields}
         if job.tags and isinstance(own := capture.context.get("tags", {}), dict):
             capture.context["tags"] = {**job.tags, **own}
         return capture

@@ -22,6 +22,7 @@ SNIPPET_CHARS = 160  # of each
 FINGERPRINT_PARTS = 8
 STACK_TRACE_CHARS = 32_768  # of a stack trace that is sent as text; the end counts
 LOG_LINES = 1_000  # the client keeps 100 unless it was told otherwise
+AFFECTED_USERS = 2_000  # More users fill their bitmap, and it can no longer tell how many they are.
 LOG_FIELDS = 20  # per record; the name and the text of a field have at most NAME_CHARS each
 MACHINE_FACTS = 20  # per record
 PACKAGE_VERSIONS = 30  # per record

@@ -8,13 +8,14 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from aggregator.base import limits
 from aggregator.occurrences.occurrence import Heading, Id, Term
 
 ROWS = 100
 CONDITIONS = 8  # of a question
 ERRORS = 5_000  # that a question names, and that findings count; the rarest are left out
 COMPARED = 2_000  # newest occurrences of each node, whose tags and fields are counted
-TAGS, VALUES = 30, 30  # the commonest ones stay in findings
+TAGS, VALUES = 30, limits.COUNTED_VALUES  # the commonest ones stay in findings
 HOSTS = 1_000  # Findings name at most so many hosts.
 SHOWN_VALUES = 3
 REPEATED = 0.2  # A tag has no common values if fewer of its occurrences share a value with another one.

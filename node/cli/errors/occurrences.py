@@ -5,7 +5,6 @@ import sys
 from collections.abc import Sequence
 from itertools import chain
 
-from aggregator.records.personal import USER_HASH
 from node.api.schemas.errors import Detail
 from node.api.schemas.occurrences import ROWS, OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
 from node.api.words.answers import NAME, release_text, safe
@@ -93,6 +92,9 @@ def detail_parts(detail: Detail) -> list[str]:
     lines = [fields(wrap_fields(facts))] if found.kept or found.reach.unasked else []
     parts = ["\n".join([*lines, *reach_lines(found.reach)]), _common_text(found)]
     if row:
+        # The command `errors` imports this module, and must not load the records.
+        from aggregator.records.personal import USER_HASH
+
         own = {
             "Occurrence": f"{row.name}, which stands for {row.count:,}" if row.count > 1 else row.name,
             "Time": row.at,

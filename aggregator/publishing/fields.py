@@ -69,8 +69,10 @@ def name_fields(record: ErrorRecord, reducer: Reducer) -> list[str]:
     """Return the top-level keys of the job's fields: `order` for `order.id`. The context shows its own keys."""
     names: list[str] = []
     for name, _ in list_fields(record):
-        key, dot, _ = name.partition(".")
-        if key not in record.context or name in record.log_fields:
+        # Redaction comes first, because it would not recognise the first half of an e-mail address.
+        key, dot, _ = redact_strictly(name).partition(".")
+        is_in_context = name in record.context or key in record.context
+        if name in record.log_fields or not is_in_context:
             # The dot may also belong to a value, as in `ada.okafor`.
             names.append(_reduce_words(key, reducer) if dot else _reduce_key(key, reducer))
     return [name for name in dict.fromkeys(names) if name.strip(OMITTED)]

@@ -26,6 +26,7 @@ def test_no_field_brings_personal_data_into_an_issue(value):
         message=f"no column '{value}' for {value}.",
         exceptions=[ExceptionInfo(value, value, frames=[frame])],
         logs=[f"order 4471 {value} 123"],
+        log_fields={value: "3", f"{value}.id": "7"},
         context={value: [value], "number": 4111111111111111, "request": {"route": f"/to/{value}"}},
     )
     names = {"x" * 50 + f" {value}": 1}

@@ -108,7 +108,7 @@ class Log:
 
 
 class Job:
-    """What an error learns from the request or job in which it has occurred."""
+    """Holds the log lines, marks, tags and user of the request or job in which an error has occurred."""
 
     __slots__ = ("lines", "marks", "tags", "user")
 
@@ -241,7 +241,7 @@ def find_user(exception: BaseException | None) -> str | None:
 
 
 def _find_marks(exception: BaseException | None) -> Marks:
-    """Return the marks of the job that runs now, and those of the block that `exception` has left."""
+    """Return the marks of the running job, together with the marks of the block that `exception` has left."""
     if exception is None or not has_mark_libraries():
         return read_marks()
     try:

@@ -15,7 +15,7 @@ from aggregator.counts.tally import Tally, Total
 
 # This `related_key` marks a machine's fault. Unlike a cause, it stays in the history.
 FAULT_KEY = "fault"
-# The `related_key` of a line that the library has logged begins with this. Its title looks like that of an exception.
+# The `related_key` of a logged line has this prefix, because the title does not tell a line from an exception.
 LOG_KEY_PREFIX = "log-"
 
 TITLES = 16  # that a search covers

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from aggregator.client.job_marks import Marks
 
-_LINES = 100  # of each library
+_LINES = 100  # This many recent lines are kept for each library.
 _RENDERED_CHARS = 4_096  # A mark beyond this part of a line counts as masked.
 
 # Each recent line of structlog has its marks and its rendered text.
@@ -65,7 +65,7 @@ def _select_of_structlog(name: str, value: object) -> dict[str, str]:
 
 
 def _list_processors() -> list[Callable[..., Any] | None]:
-    """Return the processors of structlog's configuration, and those of each `ProcessorFormatter`."""
+    """Return the processors in structlog's configuration and in each `ProcessorFormatter`."""
     processors = list(sys.modules["structlog"].get_config()["processors"])
     for reference in list(vars(logging)["_handlerList"]):
         formatter = getattr(reference(), "formatter", None)

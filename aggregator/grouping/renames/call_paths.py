@@ -11,6 +11,7 @@ source line.
 """
 
 from collections.abc import Container, Iterable, Sequence
+from hashlib import blake2b
 
 import msgspec
 
@@ -23,6 +24,7 @@ from aggregator.signature.s1 import Description
 
 PATHS = 20_000  # The index forgets the path that it was given longest ago.
 DEEPEST = 64  # An error with more of the program's own calls is never linked.
+HASH_BYTES = 7
 
 # These lines of a signature name modules and functions.
 _PLACES = ("frame", "raised in")
@@ -31,7 +33,7 @@ _TYPES = ("type", "context", "called")
 
 
 class CallPath(msgspec.Struct, frozen=True, gc=False):
-    """The program's own calls, the outermost first. It holds only hashes, which are valid within this process."""
+    """The program's own calls, the outermost first. It holds only hashes, which are the same in every process."""
 
     signature: str
     service: str
@@ -55,18 +57,24 @@ def read_call_path(
         return None
     if places[-1].function.endswith("?") or minified.find_bundles(frames):
         return None
-    sources = tuple([hash(each.source.strip()) for each in _select_frames(record, frames, places)])
+    sources = tuple([_hash_text(each.source.strip()) for each in _select_frames(record, frames, places)])
     if is_logged:
         template, _place, *status = record.fingerprint
         failure, messages = (template, *status), ()
     else:
         failure = (sources[-1], *_list_lines(described))
         messages = tuple([text for label, text in described.lines if label == "message"])
-    code = hash((service, *_name_entry(record, frames), *failure))
-    functions = tuple([hash(each.function) for each in places])
-    return CallPath(
-        signature, service, hash(record.release), hash((code, messages)), code, functions, sources
-    )
+    code = _hash_text(repr((service, *_name_entry(record, frames), *failure)))
+    key = _hash_text(repr((code, messages)))
+    functions = tuple([_hash_text(each.function) for each in places])
+    return CallPath(signature, service, _hash_text(record.release), key, code, functions, sources)
+
+
+def _hash_text(text: str) -> int:
+    """Python's own `hash` would not do, because it changes at each start, and the node caches its paths."""
+    if not text:
+        return 0
+    return int.from_bytes(blake2b(text.encode(errors="surrogatepass"), digest_size=HASH_BYTES).digest())
 
 
 def _is_log_line(record: ErrorRecord, frames: Sequence[Frame]) -> bool:

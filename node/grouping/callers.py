@@ -11,11 +11,11 @@ import structlog
 from aggregator.base.steps import Slowly
 from aggregator.grouping.callers.correcting import correct_caller
 from aggregator.grouping.callers.joining import join_callers
-from aggregator.grouping.callers.mistakes import MistakeIndex, read_mistake
+from aggregator.grouping.callers.mistakes import MistakeIndex
+from aggregator.grouping.derived import Derived
 from aggregator.knowledge.totals import Knowledge
-from aggregator.records.record import ErrorRecord
 from aggregator.signature.cause import is_external
-from aggregator.signature.s1 import VERSION, Description
+from aggregator.signature.s1 import VERSION
 from aggregator.state import Decision, canonical, kinds
 from aggregator.state.callers import is_join
 from aggregator.state.lookups import callers_by_key, callers_of, list_merges
@@ -199,10 +199,9 @@ class CallerJoiner:
             self._changed.add(name)
             self._wake()
 
-    def _on_sample(self, sample: Listed, record: ErrorRecord, described: Description | None) -> None:
+    def _on_sample(self, sample: Listed, derived: Derived) -> None:
         self._stop_waiting(sample.signature)
-        mistake = described and read_mistake(record, described, sample.service)
-        if not mistake:
+        if not (mistake := derived.mistake):
             return
         if summary := self._known.ledger.summaries.get(sample.signature):
             self._places.add(summary.related_key)

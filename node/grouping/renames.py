@@ -20,16 +20,15 @@ from msgspec.structs import replace
 
 from aggregator.base.steps import Slowly
 from aggregator.counts.release_names import counted_release
-from aggregator.grouping.patterns.statement import hash_frames
-from aggregator.grouping.renames.call_paths import CallPath, CallPathIndex, read_call_path
+from aggregator.grouping.derived import Derived
+from aggregator.grouping.renames.call_paths import CallPath, CallPathIndex
 from aggregator.grouping.renames.ending import end_wrong_link
 from aggregator.grouping.renames.error_releases import has_release, mark_releases, name_first_release
 from aggregator.grouping.renames.matching import link_errors
 from aggregator.grouping.renames.moved_patterns import link_copy
 from aggregator.grouping.renames.titles import record_titles
 from aggregator.knowledge.totals import Knowledge
-from aggregator.records.record import ErrorRecord
-from aggregator.signature.s1 import VERSION, Description
+from aggregator.signature.s1 import VERSION
 from aggregator.state import Decision, kinds
 from aggregator.state.lookups import (
     find_link,
@@ -324,17 +323,16 @@ class RenameService:
             name: path for name, path in self._uncompared.items() if name[0] in summaries
         }
 
-    def _on_sample(self, sample: Listed, record: ErrorRecord, described: Description | None) -> None:
-        if not record.release and not has_release(self._known.ledger.summaries.get(sample.signature)):
+    def _on_sample(self, sample: Listed, derived: Derived) -> None:
+        if not derived.release and not has_release(self._known.ledger.summaries.get(sample.signature)):
             return
-        path = described and read_call_path(record, described, sample.signature, sample.service)
-        if path is None or described is None:
+        if (path := derived.path) is None:
             self._finish(sample.signature)
             return
         if len(releases := self._releases.setdefault(sample.service, set())) < 2:
-            releases.add(counted_release(record.release))
-        self._scopes.add(replace(path, signature=hash_frames(described)), record.seconds(0.0))
-        if self._index.add(path, record.seconds(0.0)):
+            releases.add(counted_release(derived.release))
+        self._scopes.add(replace(path, signature=derived.statement.frames), derived.at)
+        if self._index.add(path, derived.at):
             self._uncompared[sample.signature, sample.service] = path
             self._wake.set()
 

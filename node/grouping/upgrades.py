@@ -1,6 +1,7 @@
 """Links the errors that an upgrade has renamed. `aggregator.grouping.renames.upgrades` has the rules.
 
-The pattern service signs the newest sample of each error at every start, so the new names cost no further work.
+The pattern service signs the newest sample of each error at the first start of each version, so the new names cost
+no further work.
 """
 
 from collections.abc import Callable, Sequence
@@ -10,15 +11,9 @@ import structlog
 
 from aggregator.base.steps import Slowly
 from aggregator.counts.catalog import chunks
-from aggregator.grouping.renames.upgrades import (
-    correct_links,
-    link_new_names,
-    list_doubtful_names,
-    shows_upgrade,
-)
+from aggregator.grouping.derived import Derived
+from aggregator.grouping.renames.upgrades import correct_links, link_new_names, list_doubtful_names
 from aggregator.knowledge.totals import Knowledge
-from aggregator.records.record import ErrorRecord
-from aggregator.records.stamp import read_stamp
 from aggregator.state import Decision, kinds
 from node.clock import run_in_slices
 from node.store.sample_feed import Listed
@@ -49,12 +44,12 @@ class UpgradeLinker:
     def is_awaited(self, group: str) -> bool:
         return group in self._new_names
 
-    def on_other_name(self, sample: Listed, data: bytes, record: ErrorRecord, group: str) -> None:
+    def on_other_name(self, sample: Listed, derived: Derived, group: str) -> None:
         """This version gives the stored sample another name, which belongs to `group`."""
-        if not shows_upgrade(data, record):
+        if not derived.shows_upgrade:
             return
-        names, summary = read_stamp(data).names, self._known.ledger.summaries.get(sample.signature)
-        old = names[-1] if names else summary.group if summary else sample.signature
+        summary = self._known.ledger.summaries.get(sample.signature)
+        old = derived.stamped_group or (summary.group if summary else sample.signature)
         if old != group and old not in self._renamed:
             self._renamed[old] = group
             self._new_names.add(group)

@@ -49,20 +49,11 @@ def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, St
     return signed, make_statement(record, service, signed, described)
 
 
-def hash_frames(described: Description) -> str:
-    """The `frames` of the error's statement."""
-    return digest(_list_other_lines(described), FRAMES_BYTES)
-
-
-def _list_other_lines(described: Description) -> list[str]:
-    return [f"{label} {text}" for label, text in described.lines if label != "message"]
-
-
 def make_statement(
     record: ErrorRecord, service: str, signed: Signed, described: Description
 ) -> Statement:
     messages = [text for label, text in described.lines if label == "message"]
-    rest = _list_other_lines(described)
+    rest = [f"{label} {text}" for label, text in described.lines if label != "message"]
     former = [line for line in rest if not line.startswith("status ")]
     message = "\n".join(messages)[:MESSAGE_CHARS].replace("*", ASTERISK)
     has_secret_type = redact_output(record.type_name) != record.type_name
@@ -72,7 +63,7 @@ def make_statement(
         title=signed.title,
         service=service,
         type=record.type_name if " " in record.type_name else bare_name(record.type_name),
-        frames=hash_frames(described),
+        frames=digest(rest, FRAMES_BYTES),
         message=message,
         is_fixed=bool(described.missing) or any(map(str.strip, record.fingerprint)),
         former_frames="" if former == rest else digest(former, FRAMES_BYTES),

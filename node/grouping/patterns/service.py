@@ -4,8 +4,10 @@ Its own records teach it at once. It knows all other errors from their samples, 
 new occurrence here or on a light node completes a pattern, so neither a start nor an upgrade merges any issues.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
+from itertools import batched
 
 import structlog
 import trio
@@ -14,26 +16,25 @@ from msgspec.structs import replace
 from aggregator.base.steps import Slowly
 from aggregator.counts.tally import counted_name
 from aggregator.grouping.callers.mistakes import may_be_mistake
+from aggregator.grouping.derived import Derived, derive
 from aggregator.grouping.patterns import members
 from aggregator.grouping.patterns.book import PatternBook, find_value
 from aggregator.grouping.patterns.index import STATEMENTS, StatementIndex
 from aggregator.grouping.patterns.learning import has_room, learn
-from aggregator.grouping.patterns.statement import Statement, make_statement
+from aggregator.grouping.patterns.statement import Statement
 from aggregator.grouping.patterns.words import read_text
 from aggregator.grouping.renames.error_releases import has_release
 from aggregator.grouping.renames.moved_patterns import copy_pattern, find_former_pattern
-from aggregator.grouping.renames.upgrades import shows_upgrade
 from aggregator.issues.patterns.pattern_plan import Plan, plan_pattern
 from aggregator.knowledge.totals import Knowledge
-from aggregator.records.record import ErrorRecord, decode
-from aggregator.signature.s1 import Description, sign_and_describe
 from aggregator.state import Decision
 from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.patterns import Pattern, is_pattern
 from node.clock import Clock, run_in_slices
 from node.grouping.patterns.naming import Naming
 from node.rest import wait_or_rest
-from node.store import Store, StoreError
+from node.store import Connection, Store, StoreError
+from node.store.derived import DerivedCache
 from node.store.sample_feed import ROWS, Listed, find_id, find_last_row, find_newest_rows, list_samples
 from node.store.state import Facts, StateStore
 from node.store.store import find_sample
@@ -43,10 +44,10 @@ DOUBT = 30.0  # seconds for which an uncertain correction waits
 PRUNE = 3600.0  # seconds between two looks for errors that have expired
 RECORDS = 50  # that are read at once
 
-# The description is None if the record no longer gets the name under which it was stored.
-SampleListener = Callable[[Listed, ErrorRecord, Description | None], None]
-# It gets the sample, its stored bytes, its record, and the group that this version gives the record.
-OtherNameListener = Callable[[Listed, bytes, ErrorRecord, str], None]
+# It gets neither a path nor a mistake if the sample no longer gets the name under which it was stored.
+SampleListener = Callable[[Listed, Derived], None]
+# Its last argument is the group that this version gives the sample.
+OtherNameListener = Callable[[Listed, Derived, str], None]
 
 log = structlog.get_logger("patterns")
 
@@ -57,7 +58,7 @@ class PatternService(Naming):
     def __init__(self, known: Knowledge, state: StateStore, store: Store, clock: Clock) -> None:
         super().__init__()
         self._known, self._state, self._store, self._clock = known, state, store, clock
-        self._index = StatementIndex()
+        self._index, self._cache = StatementIndex(), DerivedCache(store)
         self._apart = set[str]()
         self._ruled = set[Statement]()  # of the index: they keep their names for a rule
         self._ruled_groups: frozenset[str] | None = None
@@ -221,6 +222,7 @@ class PatternService(Naming):
             await self._state.merge([], due)
 
     async def _read_samples(self) -> None:
+        await self._cache.prepare()
         last, id = await self._store.read(lambda db: (find_last_row(db), find_id(db, self._row)))
         # SQLite uses the highest rows again after they were deleted, so some of them may have new samples.
         if last < self._row or id not in (None, self._last_id):
@@ -235,8 +237,9 @@ class PatternService(Naming):
                 if (each.row > start or each.row in newest) and self._is_worth_reading(each)
             }
             samples = list(unknown.values())
-            for first in range(0, len(samples), RECORDS):
-                await self._read_records(samples[first : first + RECORDS])
+            derived = await self._cache.find([each for each in samples if each.row <= start])
+            derived |= await self._derive([each for each in samples if each not in derived])
+            await run_in_slices(self._add_samples(samples, derived))
             await run_in_slices(self._learn_from([each for each in listed if each.row > start]))
             self._row, self._last_id = (listed[-1].row, listed[-1].id) if listed else (last, None)
 
@@ -248,44 +251,48 @@ class PatternService(Naming):
         summary = self._known.ledger.summaries.get(sample.signature)
         return self.may_be_mistake(sample.signature, sample.service) or has_release(summary)
 
-    async def _read_records(self, samples: Sequence[Listed]) -> None:
-        records = await self._store.read(lambda db: [find_sample(db, each.id) for each in samples])
-        await run_in_slices(self._add_samples(samples, records))
+    async def _derive(self, samples: Sequence[Listed]) -> dict[Listed, Derived]:
+        """Sign these samples, and cache the results."""
+        derived: dict[Listed, Derived] = {}
+        for some in batched(samples, RECORDS, strict=False):
+            records = await self._store.read(partial(_read_records, samples=some))
+            derived |= await run_in_slices(_derive_each(records))
+        await self._cache.save(derived)
+        return derived
 
-    def _add_samples(self, samples: Sequence[Listed], records: Sequence[bytes | None]) -> Slowly[None]:
-        for sample, data in zip(samples, records, strict=True):
-            try:
-                record = decode(data or b"")
-                signed, described = yield from sign_and_describe(record)
-                statement = make_statement(record, sample.service, signed, described)
-                name, group = signed.name, signed.group
-                if is_pattern(sample.signature):
-                    name = group = self._name_again(sample.signature, statement, data or b"", record)
-                for listener in self._listeners:
-                    listener(sample, record, described if name == sample.signature else None)
-                if name != sample.signature:
-                    for listener in self._other_name_listeners:
-                        listener(sample, data or b"", record, group)
-            except Exception as error:  # one sample must not end the node
-                log.debug(
-                    "could not read an occurrence",
-                    signature=sample.signature,
-                    reason=type(error).__name__,
-                )
-                continue
-            if is_pattern(sample.signature) or self._index.get(sample.signature, sample.service):
-                continue
-            if statement.signature != sample.signature:  # as on a machine that keeps no stack traces
-                group = sample.signature if statement.group == statement.signature else statement.group
-                statement = replace(statement, signature=sample.signature, group=group, frames="")
-            self._add(statement)
+    def _add_samples(self, samples: Sequence[Listed], derived: Mapping[Listed, Derived]) -> Slowly[None]:
+        for sample in filter(derived.__contains__, samples):
+            yield
+            with _skip_on_error(sample):
+                self._tell_listeners(sample, derived[sample])
+                self._add_statement(sample, derived[sample].statement)
 
-    def _name_again(self, name: str, statement: Statement, data: bytes, record: ErrorRecord) -> str:
+    def _tell_listeners(self, sample: Listed, derived: Derived) -> None:
+        name, group = derived.statement.signature, derived.statement.group
+        if is_pattern(sample.signature):
+            name = group = self._name_again(sample.signature, derived)
+        if name != sample.signature:
+            derived = replace(derived, path=None, mistake=None)
+        for listener in self._listeners:
+            listener(sample, derived)
+        if name != sample.signature:
+            for listener in self._other_name_listeners:
+                listener(sample, derived, group)
+
+    def _add_statement(self, sample: Listed, statement: Statement) -> None:
+        if is_pattern(sample.signature) or self._index.get(sample.signature, sample.service):
+            return
+        if statement.signature != sample.signature:  # as on a machine that keeps no stack traces
+            group = sample.signature if statement.group == statement.signature else statement.group
+            statement = replace(statement, signature=sample.signature, group=group, frames="")
+        self._add(statement)
+
+    def _name_again(self, name: str, derived: Derived) -> str:
         """The name of a learned pattern's sample. If an upgrade has changed its frames, the pattern gets a copy."""
-        pattern = patterns_of(self._known.shared)[name]
+        pattern, statement = patterns_of(self._known.shared)[name], derived.statement
         if find_value(pattern, statement) is not None:
             return name
-        if pattern.split or not shows_upgrade(data, record):
+        if pattern.split or not derived.shows_upgrade:
             return statement.group
         if (widest := find_former_pattern(self.book, statement, pattern.scope[1])) is None:
             return statement.group
@@ -306,3 +313,25 @@ class PatternService(Naming):
             if statement and (not sample.is_copy or sample.peer in peers):
                 self._learn(statement)
             yield
+
+
+def _read_records(db: Connection, samples: Sequence[Listed]) -> dict[Listed, bytes]:
+    return {each: record for each in samples if (record := find_sample(db, each.id))}
+
+
+def _derive_each(records: Mapping[Listed, bytes]) -> Slowly[dict[Listed, Derived]]:
+    derived: dict[Listed, Derived] = {}
+    for sample, record in records.items():
+        with _skip_on_error(sample):
+            derived[sample] = yield from derive(record, sample.signature, sample.service)
+    return derived
+
+
+@contextmanager
+def _skip_on_error(sample: Listed) -> Generator[None]:
+    try:
+        yield
+    except Exception as error:  # One sample must not end the node.
+        log.debug(
+            "could not read an occurrence", signature=sample.signature, reason=type(error).__name__
+        )

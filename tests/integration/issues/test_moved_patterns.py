@@ -154,7 +154,8 @@ async def test_pattern_survives_an_upgrade_that_changes_its_frames(node, text):
     with (
         mock.patch("node.ingest.known_errors.read_statement", read),
         mock.patch("aggregator.records.stamp.__version__", "0.1.0"),
-        mock.patch("node.grouping.patterns.service.shows_upgrade", return_value=False),
+        mock.patch("node.store.derived.__version__", "0.1.0"),
+        mock.patch("aggregator.grouping.derived.shows_upgrade", return_value=False),
     ):
         (old,) = await node.deploy("1.0", LEARNED_FROM[text] + 1, text=text)
         await node.file(then=HOUR)

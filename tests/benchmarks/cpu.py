@@ -19,12 +19,12 @@ def cpu(process: DaemonProcess | Popen[bytes]) -> float:
     return time.clock_gettime(~process.pid << 3 | 2)  # the clock that `clock_getcpuclockid` returns
 
 
-def cpu_at_rest(process: DaemonProcess | Popen[bytes]) -> float:
+def cpu_at_rest(process: DaemonProcess | Popen[bytes], quiet: float = REST) -> float:
     """Waits until the process pauses. A node may still have occurrences to store: see `cpu_when_stored`."""
     while True:
         before = cpu(process)
-        time.sleep(REST)
-        if cpu(process) - before < REST * 0.04:
+        time.sleep(quiet)
+        if cpu(process) - before < quiet * 0.04:
             return before
 
 

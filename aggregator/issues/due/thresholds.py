@@ -6,7 +6,7 @@ to reach 3.
 """
 
 from collections.abc import Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import NamedTuple
 
 from aggregator.base import limits
@@ -89,10 +89,30 @@ def find_usual_threshold(
     signatures: Sequence[str], total: Total | Brief, known: Knowledge, policy: Policy
 ) -> int:
     """The threshold without rules. It is 1 for a scheduled job that could never reach the configured one."""
-    errors = map(known.ledger.summaries.get, signatures)
-    may_stall = total.at_least and any(each and each.may_stall for each in errors)
-    configured = threshold_for(total, policy, may_stall=may_stall)
-    return 1 if is_from_rare_job(signatures, total, configured, known) else configured
+    return UsualThreshold(signatures, known, policy).find(total)
+
+
+class UsualThreshold:
+    """`find_usual_threshold` for many parts of one group, such as the 900 callers of a bug.
+
+    It remembers what depends on the whole group, so that the cost of a part does not grow with the group.
+    """
+
+    def __init__(self, signatures: Sequence[str], known: Knowledge, policy: Policy) -> None:
+        self._signatures, self._known, self._policy = signatures, known, policy
+        self._is_rare: dict[tuple[object, ...], bool] = {}
+
+    @cached_property
+    def _may_stall(self) -> bool:
+        return any(
+            each and each.may_stall for each in map(self._known.ledger.summaries.get, self._signatures)
+        )
+
+    def find(self, total: Total | Brief) -> int:
+        configured = threshold_for(total, self._policy, may_stall=total.at_least and self._may_stall)
+        if (key := (configured, total.ended, *total.services)) not in self._is_rare:
+            self._is_rare[key] = is_from_rare_job(self._signatures, total, configured, self._known)
+        return 1 if self._is_rare[key] else configured
 
 
 def threshold_for(total: Total | Brief, policy: Policy, *, may_stall: bool = False) -> int:

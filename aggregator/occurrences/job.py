@@ -14,8 +14,7 @@ from aggregator.occurrences.terms import DEPTH, FIELDS, NOT_ATTACHED, TAG_CHARS,
 from aggregator.records.fields import as_map, as_text, drop_empty
 from aggregator.records.hangs import is_hang
 from aggregator.records.personal import USER_HASH
-from aggregator.records.public import is_from_node
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, is_from_node
 from aggregator.records.traceback_text import list_context, request_and_task
 
 TASK = "task"

@@ -15,8 +15,8 @@ from aggregator.publishing.evidence import choose_format, find_message_format, l
 from aggregator.publishing.fields import name_fields, reduce_context
 from aggregator.publishing.text import Reducer
 from aggregator.publishing.vocabulary import Allowed, is_listed
-from aggregator.records.public import is_from_node, select_public
-from aggregator.records.record import ErrorRecord
+from aggregator.records.public import select_public
+from aggregator.records.record import ErrorRecord, is_from_node
 from aggregator.redact import redact_strictly
 from aggregator.redact.gaps import OMITTED, list_words
 from aggregator.signature.s1 import is_fault

@@ -22,15 +22,13 @@ from aggregator.records.breadcrumbs import outline_breadcrumb, outline_span_name
 from aggregator.records.dependency_logs import outline_dependency_logs
 from aggregator.records.facts import select_machine_facts, select_versions
 from aggregator.records.fields import Map, as_map, drop_empty
-from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, is_from_node
 from aggregator.records.sample import mask_sql_values
 from aggregator.redact import REDACTED, hide_quoted_values
 from aggregator.redact.call_log import hide_call_log
 
 OWN_LIBRARY = "error-aggregator "  # Its version follows.
 
-# The node makes these records itself: the first part of their fingerprint, and their field in the context.
-_NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job", "machine-fault": "machine_fault"}
 # One of these fields of `sender` shows that a record came through the socket or the spool.
 _OWN_ENTRANCES = frozenset(("pid", "spooled", "repeated"))
 
@@ -100,11 +98,6 @@ def is_from_sdk(record: ErrorRecord) -> bool:
         return False
     sender = as_map(record.context.get("sender"))  # The node writes it when it stores a record.
     return bool(sender) and _OWN_ENTRANCES.isdisjoint(sender)
-
-
-def is_from_node(record: ErrorRecord) -> bool:
-    """Whether a node has made the record, about a CI job, a missed run or its own machine."""
-    return bool(record.fingerprint) and _NODE_RECORDS.get(record.fingerprint[0]) in record.context
 
 
 def _select_context(context: Map) -> dict[str, Any]:

@@ -28,6 +28,8 @@ from aggregator.records.typed import tidy
 Severity = Literal["low", "medium", "high", "critical"]
 Link = Literal["", "cause", "context", "member"]
 MESSAGE = "<message>"  # the type of an exception that only holds the stack trace of a message
+# The node makes these records itself: the first part of their fingerprint, and their field in the context.
+_NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job", "machine-fault": "machine_fault"}
 
 # The decoder checks these limits itself. A record has room for 260,000 empty frames, and to build them takes 0.5 s.
 FEW_FRAMES = msgspec.Meta(max_length=limits.FRAMES)
@@ -341,6 +343,11 @@ def _read_stack_trace(record: ErrorRecord) -> ErrorRecord:
 def encode(record: ErrorRecord) -> bytes:
     """`record` as MessagePack."""
     return msgspec.msgpack.encode(record)
+
+
+def is_from_node(record: ErrorRecord) -> bool:
+    """Whether a node has made the record, about a CI job, a missed run or its own machine."""
+    return bool(record.fingerprint) and _NODE_RECORDS.get(record.fingerprint[0]) in record.context
 
 
 def bare_name(type_name: str) -> str:

@@ -2,15 +2,15 @@
 
 from datetime import date, datetime
 
+from aggregator.base.limits import HISTORY_DAYS
 from aggregator.base.text import long_date
-from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.months import KEPT_MONTHS
 from aggregator.counts.release_names import shorten_release
 from node.api.schemas.errors import Lifetime, MonthCount
 from node.api.words.answers import list_originals
 
 QUIET = (
-    f"This error has not occurred for more than {KEPT_DAYS} days. "
+    f"This error has not occurred for more than {HISTORY_DAYS} days. "
     "Its title and its stack trace are no longer kept, and lists and searches do not show it."
 )
 

@@ -4,11 +4,15 @@ import textwrap
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING
+
+import msgspec
 
 from aggregator.base.text import plural
 from aggregator.counts.affected import users
 from aggregator.counts.release_names import shorten_release
+from aggregator.issues.text.advice import advise
+from aggregator.records.facts import describe_shortages
+from aggregator.records.record import ErrorRecord
 from node.api.schemas.errors import CallerRow, Detail, ErrorRow, Lifetime, Series
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.words import callers as caller_words
@@ -26,6 +30,7 @@ from node.api.words.answers import (
     threshold_text,
 )
 from node.api.words.code import code_facts
+from node.api.words.job import ShownJob, choose_job
 from node.api.words.lifetime import QUIET, list_quiet_facts, name_month
 from node.api.words.links import list_link_facts, list_merged
 from node.api.words.patterns import pattern_facts
@@ -33,10 +38,8 @@ from node.api.words.rules import rule_facts
 from node.cli.command import Answer, Cli
 from node.cli.errors.listing import LINE, errors_table, sparkline
 from node.cli.errors.occurrences import detail_parts
+from node.cli.errors.stack import trace_lines
 from node.cli.tables import BOLD, fields, indented_fields, paint, table, wrap, wrap_fields
-
-if TYPE_CHECKING:
-    from node.api.words.job import ShownJob
 
 MEMBERS = 10  # `show` prints this many members of a pattern.
 LOG_LINES = 10  # `show` prints this many log lines of an error, and all lines of an occurrence.
@@ -80,24 +83,18 @@ def _month_lines(lifetime: Lifetime | None) -> list[tuple[str, str]]:
 
 
 def show(cli: Cli, name: str, markdown: bool = False, all_frames: bool = False) -> Answer:
-    from node.api.words.markdown import (
-        error_markdown,  # slow to import, and the other commands do without
-    )
-
     listed = OccurrenceFilter(limit=_OCCURRENCES, nearby=True, samples=True, job=not markdown)
-    text = error_markdown if markdown else partial(detail_text, all_frames=all_frames)
+    text = _markdown_text if markdown else partial(detail_text, all_frames=all_frames)
     return Answer(cli.node.show(name, listed if cli.for_people else None, brief=cli.for_people), text)
 
 
+def _markdown_text(detail: Detail) -> str:
+    from node.api.words.markdown import error_markdown  # It loads the slow rules for published text.
+
+    return error_markdown(detail)
+
+
 def detail_text(detail: Detail, *, all_frames: bool = False) -> str:
-    import msgspec
-
-    from aggregator.issues.text.advice import advise
-    from aggregator.records.facts import describe_shortages
-    from aggregator.records.record import ErrorRecord
-    from node.api.words.job import choose_job
-    from node.cli.errors.stack import trace_lines
-
     if detail.errors and detail.errors[0].outage == detail.group:
         parts = [outage_text(detail.row, detail.title), errors_table(detail.members or [detail.row])]
     elif not detail.errors and detail.lifetime:

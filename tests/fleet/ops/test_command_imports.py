@@ -20,6 +20,19 @@ UNUSED_BY_QUERIES = {
     *("aggregator.counts", "aggregator.output", "aggregator.records", "aggregator.signature"),
     *("aggregator.state", "http.client", "logging", "sqlite3", "structlog", "trio"),
 }
+# `show` prints a stack trace, so it needs the records and the rules for frames.
+UNUSED_BY_SHOW = {
+    *("aggregator.counts.ledger", "aggregator.output.noise", "aggregator.publishing"),
+    *(
+        "aggregator.signature.s1",
+        "aggregator.state",
+        "http.client",
+        "logging",
+        "sqlite3",
+        "structlog",
+        "trio",
+    ),
+}
 
 
 def list_imports(directory, *arguments):
@@ -50,3 +63,7 @@ def test_queries_do_not_load_the_code_of_the_node(tmp_path):
             modules = list_imports(tmp_path, "--config", node.config, command)
             assert not modules & UNUSED_BY_QUERIES, command
             assert count_own(modules) <= 95, command
+        (name,) = node.counts()
+        modules = list_imports(tmp_path, "--config", node.config, "show", name)
+        assert not modules & UNUSED_BY_SHOW
+        assert count_own(modules) <= 135

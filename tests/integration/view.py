@@ -7,6 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
+import trio
 from starlette.applications import Starlette
 
 import node.store
@@ -138,7 +139,9 @@ class FakeView:
                     statistics=lambda: self.counters,
                     losses=self.losses.found,
                     ended_at={},
-                    spool=SimpleNamespace(unreadable={}, denied_at={}),
+                    spool=SimpleNamespace(
+                        unreadable={}, denied_at={}, catch_up=trio.lowlevel.checkpoint
+                    ),
                     batcher=SimpleNamespace(faults=faults),
                     run_files=SimpleNamespace(list_programs=self.list_programs),
                 ),

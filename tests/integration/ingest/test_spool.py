@@ -2,6 +2,7 @@
 
 import fcntl
 import io
+import math
 import os
 import stat
 import threading
@@ -449,3 +450,29 @@ def test_hard_links_take_no_turns_from_the_owner_of_the_file(tmp_path: Path) -> 
     link.hardlink_to(tmp_path / "other")
     found = spools.find_spools([own.parent])
     assert found == {user_behind(os.getuid()): [own], UNKNOWN_USER: [link]}
+
+
+async def test_catch_up_counts_a_file_before_the_next_look(tmp_path: Path) -> None:
+    async with ingesting(tmp_path, ingest__spool_interval=3600) as node:
+        await node.until(lambda: node.ingest.spool.looks == 1)
+        spool(tmp_path, numbered([error(1)]))
+        with patch.object(spools, "READER_SECONDS", math.inf):
+            await node.ingest.spool.catch_up()
+        assert node.counts() == {title(1): 1}
+
+
+async def test_reading_continues_after_catch_up_has_stopped_waiting(tmp_path: Path) -> None:
+    may_open, original = threading.Event(), spools.open_spool
+
+    def open_spool(path: Path, user: int, oldest: float) -> FileIO:
+        may_open.wait()
+        return original(path, user, oldest)
+
+    spool(tmp_path, numbered([error(1)]))
+    with patch.multiple(spools, open_spool=open_spool, READER_SECONDS=0.01):
+        async with ingesting(tmp_path, ingest__spool_interval=3600) as node:
+            try:
+                await node.ingest.spool.catch_up()
+            finally:
+                may_open.set()
+            await node.until(lambda: node.counts() == {title(1): 1})

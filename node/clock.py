@@ -1,9 +1,10 @@
 """The clocks of a node, and how long a task may compute before others have their turn."""
 
 import gc
+import math
 import time
 from collections import deque
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from typing import Protocol
 
@@ -20,7 +21,6 @@ LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
 SHARE = 0.05  # An account is heavy above this share of the time. It allows hundreds of records a second.
 LONGEST_DEBT = 1.0  # An idle account stops being heavy after at most this many seconds.
 NEXT_REQUEST = 0.1  # seconds after an HTTP request in which the node expects another one
-EVERY = 1.0  # seconds between two looks at the delay of the event loop
 KEPT = 60  # seconds for which a delay is shown
 
 
@@ -160,21 +160,41 @@ class YieldToThreads(trio.abc.Instrument):
             self._busy_since = None
 
 
-class LoopDelay:
-    """Measures how late the event loop is. Any code that computes for too long shows here first."""
+class LoopDelay(trio.abc.Instrument):
+    """Measures how late the event loop is. Any code that computes for too long shows here first.
 
-    def __init__(self, every: float = EVERY) -> None:
-        self._every = every
-        self._seen: deque[float] = deque(maxlen=round(KEPT / every))
+    It times each round of the loop instead of setting a timer, so it never wakes an idle node.
+    """
+
+    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+        self._now = now
+        self._due = math.inf  # The loop should reach its next step by this time.
+        self._seen: deque[tuple[int, float]] = deque(maxlen=KEPT)  # the longest delay of each second
 
     @property
     def worst(self) -> float:
         """Seconds, within the last minute."""
-        return max(self._seen, default=0.0)
+        since = self._now() - KEPT
+        return max((delay for second, delay in self._seen if second >= since), default=0.0)
 
     async def run(self) -> None:
-        """Look again and again, until cancelled."""
-        while True:
-            wanted = trio.current_time() + until_beat(self._every)
-            await trio.sleep_until(wanted)
-            self._seen.append(max(trio.current_time() - wanted, 0.0))
+        """Measure until cancelled."""
+        trio.lowlevel.add_instrument(self)
+        try:
+            await trio.sleep_forever()
+        finally:
+            trio.lowlevel.remove_instrument(self)
+
+    def before_io_wait(self, timeout: float) -> None:
+        self._expect_step(timeout)
+
+    def after_io_wait(self, timeout: float) -> None:
+        self._expect_step(0.0)
+
+    def _expect_step(self, seconds: float) -> None:
+        now = self._now()
+        delay, self._due = now - self._due, now + seconds
+        if delay > PAUSE:
+            if self._seen and self._seen[-1][0] == int(now):
+                delay = max(delay, self._seen.pop()[1])
+            self._seen.append((int(now), delay))

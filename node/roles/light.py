@@ -45,7 +45,6 @@ from node.store.eraser import Eraser
 log = structlog.get_logger("node")
 
 # To wake up is all that an idle node does, so it does that less often than a full node.
-LOOK = 10.0  # seconds between two looks at the delay of the event loop
 EXPIRE_EVERY = 300.0  # seconds
 
 
@@ -134,7 +133,7 @@ async def _build(
         known,
         sender,
         ingest,
-        LoopDelay(LOOK),
+        LoopDelay(),
         sentry,
         joiner,
         seeds,

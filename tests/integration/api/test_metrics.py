@@ -98,17 +98,23 @@ def test_port_in_use_is_reported_with_its_setting() -> None:
         bind_loopback("127.0.0.1:99999")
 
 
-async def test_the_longest_delay_of_the_loop_is_shown_for_a_minute(
-    autojump_clock: trio.testing.MockClock,
-) -> None:
-    loop = LoopDelay()
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(loop.run)
-        await trio.sleep(5.5)
-        assert loop.worst == 0.0
-        autojump_clock.jump(3.0)  # nothing ran for three seconds
-        await trio.sleep(0.1)
-        assert loop.worst == pytest.approx(2.5)
-        await trio.sleep(61)
-        assert loop.worst == 0.0
-        nursery.cancel_scope.cancel()
+async def test_the_longest_delay_of_the_loop_is_shown_for_a_minute(nursery: trio.Nursery) -> None:
+    now = 0.0
+    loop = LoopDelay(lambda: now)
+    nursery.start_soon(loop.run)
+    await trio.testing.wait_all_tasks_blocked()
+    assert loop.worst == 0.0
+    for seconds in (3.0, 0.5):
+        now += seconds  # This task computes for so long.
+        await trio.lowlevel.checkpoint()
+    assert loop.worst == 3.0
+    now += 61
+    assert loop.worst == 0.0
+
+
+def test_waiting_is_no_delay_of_the_loop_unless_it_ends_late() -> None:
+    loop = LoopDelay(iter([0.0, 5.0, 5.0, 5.0, 12.5, 12.5]).__next__)
+    for expected in (0.0, 2.5):
+        loop.before_io_wait(5.0)
+        loop.after_io_wait(5.0)
+        assert loop.worst == expected

@@ -32,6 +32,7 @@ from node.clock import run_in_slices, wait_beat
 from node.config import ConfigError
 from node.config.live import watched_by
 from node.context import Context
+from node.rest import wait_or_rest
 from node.store import StoreError
 from node.store.state import StateStore
 from node.tasks.issues import IssueService
@@ -89,7 +90,8 @@ class CiService:
                     busy.add(repository)
                     nursery.start_soon(attend, repository)
                 self._review_patterns()
-                await wait_beat(min(LOOK, config.ci.interval))
+                wait = wait_beat if self.watches else wait_or_rest  # No event marks the next poll.
+                await wait(min(LOOK, config.ci.interval))
 
     async def _attend(self, repository: str) -> None:
         settings, shared = self._context.settings, self._state.shared

@@ -35,6 +35,7 @@ from node.identity import (
     remedy_for_copy,
     save_identity,
 )
+from node.rest import wait_or_rest
 
 log = structlog.get_logger("join")
 
@@ -131,6 +132,7 @@ class Joiner:
         A light node tries once more at its stop, because its disk may be gone afterwards.
         """
         joined = is_light = waits_as_light = False
+        fleet = None
         with suppress(IdentityError):
             fleet = fleet_file.read(self._directory / fleet_file.NAME)
             is_light = bool(fleet and fleet.light)
@@ -141,7 +143,8 @@ class Joiner:
             while not (joined := await self._try_sources()):  # no event tells of a new file
                 if waits_as_light and not (self.expects_light and self.troubles()):
                     break  # the light invitation has gone
-                await wait_beat(LIGHT_LOOK if is_light else LOOK)
+                wait = wait_or_rest if fleet and not self.troubles() else wait_beat
+                await wait(LIGHT_LOOK if is_light else LOOK)
             nursery.cancel_scope.cancel()
 
         async with trio.open_nursery() as nursery:

@@ -20,6 +20,7 @@ from node.ingest.backlog import Backlog
 from node.ingest.occurrences import OccurrenceKeeper
 from node.ingest.request_journal import Journal, find_directories
 from node.ingest.service import IngestService
+from node.rest import wake_loops
 from node.store import Store
 from node.store.counts import CountStore, open_counts
 from node.store.eraser import Eraser
@@ -49,6 +50,7 @@ async def open_machine(
     settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner
 ) -> tuple[Identity, FleetFile | None, int, CountStore]:
     """The identity of this machine, its fleet, the seconds of a window, and its counts."""
+    settings.on_reload(wake_loops)
     bundle = settings.local.config.bundle
     identity = load_or_make(paths.directory / fleet_file.NODE_KEY)
     remember_machine(paths.directory)

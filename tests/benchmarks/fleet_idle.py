@@ -1,7 +1,9 @@
-"""Measures the cost of an idle node in a fleet, as JSON: `python -m tests.benchmarks.fleet_idle [NODES] [SECONDS]`.
+"""Measures the cost of an idle node, as JSON: `python -m tests.benchmarks.fleet_idle [NODES] [SECONDS] [COMMIT]`.
 
 Real nodes on loopback are linked and settled. Then the program reads CPU time and memory before and after a pause. The
 result is also right with more nodes than cores, because it uses the CPU time of each process.
+
+With a commit, a second fleet runs that commit at the same time. Each node is then compared with its counterpart.
 """
 
 import json
@@ -9,6 +11,7 @@ import os
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -19,6 +22,7 @@ from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_latency import settled
 from tests.fleet.fleet import FleetNode
 from tests.fleet.founding import NAMES, Founded, found, listening
+from tests.releases import unpack_release
 
 QUIET = 60.0  # seconds of the measurement
 WARM = 30.0  # seconds after all nodes have settled, until work of the start is over
@@ -49,7 +53,7 @@ async def measure(nodes: list[FleetNode], quiet: float) -> dict[str, Any]:
     return {
         "nodes": len(nodes),
         "seconds": round(elapsed, 1),
-        "cpu_percent": [round(share, 2) for share in shares],
+        "cpu_percent": [round(share, 3) for share in shares],
         "cpu_percent_mean": round(sum(shares) / len(shares), 3),
         "memory_mib": [round(memory(node), 1) for node in nodes],
         "links": [len((await node.status()).peers) for node in nodes],
@@ -65,19 +69,29 @@ def start(founded: Founded, name: str, directory: Path) -> FleetNode:
     return node
 
 
-def idle_fleet(count: int, quiet: float) -> dict[str, Any]:
+def idle_fleet(count: int, quiet: float, commit: str = "") -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         founded = found(Path(directory) / "founded", stack, NAMES[:count], WINDOW)
         nodes = [start(founded, name, Path(directory) / name) for name in NAMES[:count]]
         for node in nodes:
+            if commit:
+                node.environment["PYTHONPATH"] = str(unpack_release(commit))
             stack.enter_context(node)
         return trio.run(measure, nodes, quiet)
+
+
+def compare_fleets(count: int, quiet: float, commit: str) -> dict[str, Any]:
+    with ThreadPoolExecutor() as pool:
+        own, baseline = pool.map(lambda each: idle_fleet(count, quiet, each), ("", commit))
+    pairs = zip(own["cpu_percent"], baseline["cpu_percent"], strict=True)
+    return {"checkout": own, commit: baseline, "ratios": [round(now / was, 2) for now, was in pairs]}
 
 
 def main() -> None:
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 3
     quiet = float(sys.argv[2]) if len(sys.argv) > 2 else QUIET
-    print(json.dumps(idle_fleet(count, quiet), indent=2))
+    result = compare_fleets(count, quiet, sys.argv[3]) if len(sys.argv) > 3 else idle_fleet(count, quiet)
+    print(json.dumps(result, indent=2))
 
 
 if __name__ == "__main__":

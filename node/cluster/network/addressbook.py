@@ -17,6 +17,7 @@ import trio
 from node.clock import wait_beat
 from node.config.values import checked, is_peer_id
 from node.identity import IdentityError, write_key
+from node.rest import wake_loops
 from node.upgrade.fleet import upgrade_address_book
 
 BOOK_NAME = "addresses.json"  # in the state directory
@@ -102,6 +103,8 @@ class AddressBook:
             others = self.peers.keys() - self._seeds.keys()
             oldest = min(others, key=lambda each: (each not in self.absent, self.peers[each].reached))
             del self.peers[oldest]
+        if peer_id not in self.peers:
+            wake_loops()  # The overlay may want to dial it.
         peer = self.peers.setdefault(peer_id, KnownPeer())
         proven = peer.addresses[:1] if peer.reached else []
         peer.addresses = _unique(proven, good, peer.addresses)[:ADDRESSES_PER_PEER]

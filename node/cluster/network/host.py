@@ -200,7 +200,6 @@ def _build_router(settings: NetworkSettings) -> BatchingRouter:
         degree=6,
         degree_low=4,
         degree_high=DEGREE_HIGH,
-        heartbeat_interval=1,  # seconds; the library's default is two minutes
         gossip_window=3,
         gossip_history=5,
         do_px=False,

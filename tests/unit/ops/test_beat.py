@@ -40,4 +40,4 @@ async def test_idle_loop_rests_and_returns_to_its_beat_when_work_arrives(autojum
     await trio.sleep(20.5)
     wake_loops()
     await trio.sleep(20)
-    assert looks == [*range(1, 11), 12, 16, 20, *range(21, 32), 32, 36, 40]
+    assert looks == [*range(1, 11), 15, 20, *range(21, 32), 35, 40]

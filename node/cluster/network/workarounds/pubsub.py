@@ -14,6 +14,7 @@ from libp2p.pubsub.rpc_queue import RpcQueue
 from node.cluster.network.batching import BatchingRouter
 from node.cluster.network.links import Links
 from node.cluster.network.settings import NetworkStatistics, describe
+from node.rest import wake_loops
 
 MAX_MESSAGE = 32 * 1024  # bytes; with its envelope it must fit links that deliver tiny segments
 QUEUE_MESSAGES = 1024  # for a neighbour
@@ -67,7 +68,7 @@ class GuardedPubsub(Pubsub):
             if stream.muxed_conn.is_closed:
                 return
             await trio.sleep(LOOK_SECONDS)
-        self.stream_opened_at = trio.current_time()
+        self._on_new_stream()
         await super().continuously_read_stream(stream)
 
     async def push_msg(self, msg_forwarder: ID, msg: rpc_pb2.Message) -> None:
@@ -87,7 +88,11 @@ class GuardedPubsub(Pubsub):
             await super()._handle_new_peer(peer_id)
         finally:
             self._registering.discard(peer_id)
-            self.stream_opened_at = trio.current_time()
+            self._on_new_stream()
+
+    def _on_new_stream(self) -> None:
+        self.stream_opened_at = trio.current_time()
+        wake_loops()
 
     async def write_msg(self, stream: INetStream, rpc_msg: rpc_pb2.RPC) -> bool:
         """Somebody with an old invitation can connect, too. So only members get messages."""

@@ -16,7 +16,7 @@ from aggregator.records.stamp import read_stamp
 from aggregator.signature.s1 import sign_and_describe
 
 
-class Derived(msgspec.Struct, frozen=True, gc=False):
+class Derived(msgspec.Struct, frozen=True, gc=False, array_like=True):
     statement: Statement  # It has the names that this version gives the sample.
     release: str
     at: float  # Unix seconds, or 0 if the record has no time

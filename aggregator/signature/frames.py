@@ -131,7 +131,7 @@ _MADE_UP = re.compile(r"\Atmp\w{8}|[0-9a-f\-]{12,}+|\d{4,}+")  # `404.html` keep
 _READ = 512  # characters of a long name; of a file the last ones
 
 
-class Place(msgspec.Struct, frozen=True, order=True, gc=False):
+class Place(msgspec.Struct, frozen=True, order=True, gc=False, array_like=True):
     """A frame as it is hashed. `function` is empty for a comprehension, which is part of the function around it."""
 
     rank: int

@@ -333,7 +333,8 @@ class RenameService:
             releases.add(counted_release(derived.release))
         self._scopes.add(replace(path, signature=derived.statement.frames), derived.at)
         if self._index.add(path, derived.at):
-            self._uncompared[sample.signature, sample.service] = path
+            # Only the index needs the calls. At a start, far more errors wait here than the index holds.
+            self._uncompared[sample.signature, sample.service] = replace(path, functions=(), sources=())
             self._wake.set()
 
     def _on_counted(self, signature: str) -> None:

@@ -6,6 +6,7 @@ not tell two bugs apart.
 """
 
 import re
+from collections import OrderedDict
 from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
@@ -111,7 +112,8 @@ class MistakeIndex:
 
     def __init__(self) -> None:
         self._by_key: dict[str, dict[str, Mistake]] = {}  # by key and signature
-        self._keys: dict[str, tuple[str, ...]] = {}  # A signature has one key for each of its services.
+        # A signature has one key for each of its services.
+        self._keys = OrderedDict[str, tuple[str, ...]]()
 
     def add(self, signature: str, mistake: Mistake) -> bool:
         """Returns whether the index has changed."""

@@ -6,6 +6,7 @@ of them needs just one key.
 """
 
 from bisect import bisect_left, insort
+from collections import OrderedDict
 from collections.abc import Callable, Container, Iterator
 
 from aggregator.grouping.patterns.free_text import FLOOD, make_flood_key
@@ -56,7 +57,7 @@ def _hash_beginning(statement: Statement) -> int:
 
 class StatementIndex:
     def __init__(self) -> None:
-        self._statements: dict[tuple[str, str], Statement] = {}  # by signature and service
+        self._statements = OrderedDict[tuple[str, str], Statement]()  # by signature and service
         self._scopes: dict[Scope, tuple[_Sorted, _Sorted]] = {}
         self._beginnings: dict[int, list[Statement]] = {}
 

@@ -10,6 +10,7 @@ order. For a line that the library logged without an exception, the format strin
 source line.
 """
 
+from collections import OrderedDict
 from collections.abc import Container, Iterable, Sequence
 from hashlib import blake2b
 
@@ -32,7 +33,7 @@ _PLACES = ("frame", "raised in")
 _TYPES = ("type", "context", "called")
 
 
-class CallPath(msgspec.Struct, frozen=True, gc=False):
+class CallPath(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The program's own calls, the outermost first. It holds only hashes, which are the same in every process."""
 
     signature: str
@@ -138,7 +139,8 @@ class CallPathIndex:
     """The path of the newest sample of each error and service, because source lines change over time."""
 
     def __init__(self) -> None:
-        self._paths: dict[tuple[str, str], tuple[CallPath, float]] = {}
+        # A plain dictionary would have to skip all deleted entries to find its oldest entry.
+        self._paths = OrderedDict[tuple[str, str], tuple[CallPath, float]]()
         self._by_key: dict[int, list[CallPath]] = {}
 
     def add(self, path: CallPath, at: float) -> bool:

@@ -15,6 +15,7 @@ from node.clock import until_beat, wait_beat
 # Loops keep their usual period for this long after an event, because more work often follows.
 AWAKE_SECONDS = 10.0
 RESTING_PERIOD = 5.0  # seconds
+LONG_REST = 30.0  # A loop may rest for this many seconds if events announce all of its work.
 
 
 class _Loops:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from aggregator.state import SharedState, kinds
 from aggregator.state.kinds import LastFiler
 from node.context import Context
-from node.rest import wait_or_rest
+from node.rest import LONG_REST, wait_or_rest
 from node.store import StoreError
 from node.store.state import StateStore
 
@@ -24,7 +24,7 @@ LOOK = 2.0  # seconds between two looks at settings and election
 async def keep_publishing(context: Context, election: Election, state: StateStore) -> None:
     while True:
         await publish_filer(context, election, state)
-        await wait_or_rest(LOOK)
+        await wait_or_rest(LOOK, LONG_REST)
 
 
 async def publish_filer(context: Context, election: Election, state: StateStore) -> None:

@@ -22,7 +22,7 @@ import trio
 from aggregator.counts.tally import Key
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from node.cluster.network import Network
-from node.rest import wait_or_rest
+from node.rest import LONG_REST, wait_or_rest
 from node.store import Connection, Store, StoreError
 from node.store.copies import Copy, find_named, find_sources, name_source, put_copies, read_source
 from node.store.cutoffs import is_erased
@@ -43,7 +43,6 @@ OFFER_EVERY = 1.0  # seconds of copying until the backlog is offered
 STORM = 256  # waiting samples above which copying pauses, so that counting comes first
 PAUSE = 0.02  # seconds after each copy in a storm
 RETRY = 0.5  # seconds until the next try if no neighbour took a sample
-ALONE = 60.0  # seconds between two looks for a neighbour while the node is idle
 
 log = structlog.get_logger("samples")
 
@@ -119,7 +118,7 @@ class SampleExchange:
             elif keepers:
                 await trio.sleep(RETRY)
             else:  # A new neighbour wakes the loops.
-                await wait_or_rest(RETRY, ALONE)
+                await wait_or_rest(RETRY, LONG_REST)
             if copying >= OFFER_EVERY:
                 copying = 0.0
                 with suppress(StoreError):  # `status` shows it

@@ -14,10 +14,9 @@ import msgspec
 import structlog
 import trio
 
-from node.clock import wait_beat
 from node.config.values import checked, is_peer_id
 from node.identity import IdentityError, write_key
-from node.rest import wake_loops
+from node.rest import LONG_REST, wait_or_rest, wake_loops
 from node.upgrade.fleet import upgrade_address_book
 
 BOOK_NAME = "addresses.json"  # in the state directory
@@ -177,7 +176,7 @@ class AddressBook:
     async def keep_saved(self) -> None:
         """Save now and then, until cancelled."""
         while True:
-            await wait_beat(SAVE_SECONDS)
+            await wait_or_rest(SAVE_SECONDS, LONG_REST)
             await trio.to_thread.run_sync(self.save)
 
 

@@ -57,9 +57,8 @@ async def test_pages_that_wait_together_share_a_commit(nursery: trio.Nursery) ->
     intake = AsyncMock()
     clock: Any = SimpleNamespace(now=lambda: NOW, elapsed=trio.current_time)
     presence = Presence(incarnation="a", at=NOW, version="1")
-    gossip = Gossip(
-        replica("alice", member("bob")), AsyncMock(messages=messages), intake, clock, lambda: presence
-    )
+    network = AsyncMock(messages=messages, peers=lambda: ["bob"])
+    gossip = Gossip(replica("alice", member("bob")), network, intake, clock, lambda: presence)
     nursery.start_soon(gossip.run)
     await until(lambda: gossip.received_pages == BATCH + 4)
     commits: list[Validated] = [call.args[0] for call in intake.commit.call_args_list]

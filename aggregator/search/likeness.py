@@ -6,7 +6,7 @@ that explain most of the paste are kept.
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -29,6 +29,9 @@ _GAP = "anyword"  # masking takes it for a plain word
 _GAPS = re.compile(r"(?<![\w'\"])…|…(?=\w)|\*|<id>")
 _PLACE = re.compile(r" in (\S{1,60}+)\Z")
 _DATA = re.compile(r"""['"`(\[{\n]""")
+# Plain words follow these beginnings, as in `'NoneType' object has no attribute` and `[Errno 2] No such file`.
+_SUBJECT = re.compile(r"\A(?:'[\w.]{1,80}+'|\[errno -?\d{1,9}+\]) ")
+_ONLY_NAME = re.compile(r"'\w{1,80}+'")  # as in `KeyError: 'net_price'`
 _LETTERS = re.compile(r"[^\W\d_]++")
 _KEPT_VALUE = re.compile(r"""'[^'<…]{1,40}+'|"[^"<…]{1,40}+"|\b\d{1,5}+\b""")
 _TYPE_ENDS = ("error", "exception")
@@ -71,19 +74,20 @@ class Ranking:
         self._unranked = set[str]()
         self._may_match_line = lru_cache(CACHED)(self._may_match_typed)
         self._measure = lru_cache(CACHED)(self._measure_message)
+        self._mask = lru_cache(CACHED)(mask)  # A title and its sample mostly have the same message.
 
     def is_candidate(self, titles: Iterable[str], sampled: Iterable[str]) -> bool:
         """A quick test that spares most errors the call of `add`."""
         for title in titles:
-            message = title.partition(": ")[2]
-            if self._may_match(restore_title(message.rpartition(" in ")[0] or message)):
+            kind, _, message = title.partition(": ")
+            if self._may_match(restore_title(message.rpartition(" in ")[0] or message), kind):
                 return True
             if self._reduced and any(each.may_match(title) for each in self._reduced):
                 return True
         return any(map(self._may_match_line, sampled))
 
-    def add(self, signature: str, titles: Iterable[str], sampled: Sequence[str]) -> Slowly[None]:
-        """`sampled`: each message of the error's samples, as `Type: message`."""
+    def add(self, signature: str, titles: Iterable[str], sampled: Sequence[str]) -> Slowly[bool]:
+        """Return whether the error is like the paste. `sampled` has each message of its samples as `Type: message`."""
         found, place, text = list[tuple[int, ...]](), "", ""
         for title in titles:
             yield
@@ -105,6 +109,7 @@ class Ranking:
         values = sum(each in self._paste.text for each in _KEPT_VALUE.findall(text.casefold()))
         for index, sizes in enumerate(zip(*filter(None, found), strict=True)):
             self._rank(index, signature, Score(max(sizes), self._count_place(place), values))
+        return bool(found) or signature in self._unranked
 
     def best(self) -> set[str]:
         whole, *found = self._best
@@ -116,7 +121,7 @@ class Ranking:
             text = f"{text.rpartition(' ')[0]}…"
         if not self._may_match(text):
             return False
-        wording = _read_wording(pattern.type, text, has_gaps=True)
+        wording = _read_wording(pattern.type, text, self._mask, has_gaps=True)
         if not pattern.is_learned and wording.words >= WHOLE_WORDS and "*" in text:
             return bool(_locate(wording.pieces, self._all))  # it matches anywhere in a message
         end = _PLACE.search(pattern.title)
@@ -137,14 +142,17 @@ class Ranking:
         return 1 + ("." in place and place.partition(".")[0].casefold() in self._paste.text)
 
     def _may_match_typed(self, line: str) -> bool:
-        return self._may_match(line.partition(": ")[2]) or any(
-            each.may_match(line) for each in self._reduced
-        )
+        kind, _, message = line.partition(": ")
+        return self._may_match(message, kind) or any(each.may_match(line) for each in self._reduced)
 
-    def _may_match(self, message: str) -> bool:
+    def _may_match(self, message: str, kind: str = "") -> bool:
         """Rules out most messages without masking them. Quotes and brackets may hold any words."""
         small = message.casefold()
-        plain = set(filter(str.isalpha, _DATA.split(small, 1)[0][:WORDING_CHARS].split()))
+        if kind and _ONLY_NAME.fullmatch(small):  # The paste must have the type or a word of the name.
+            return not self._words.isdisjoint(_LETTERS.findall(f"{kind.casefold()} {small}"))
+        plain = set(
+            filter(str.isalpha, _DATA.split(_SUBJECT.sub("", small), 1)[0][:WORDING_CHARS].split())
+        )
         if 3 * len(plain - self._words) <= len(plain):
             return True
         words = self._first_words  # the paste may be a part of the message
@@ -173,7 +181,9 @@ class Ranking:
             kind, message = "", kind
         if not message:
             return (1,) * len(self._best) if is_placed and kind.casefold() in self._words else ()
-        return self._measure_wording(_read_wording(kind, message, has_gaps=is_title), is_placed)
+        return self._measure_wording(
+            _read_wording(kind, message, self._mask, has_gaps=is_title), is_placed
+        )
 
     def _measure_wording(self, wording: Wording, is_placed: bool) -> tuple[int, ...]:
         """For each message of the paste, how many of its words `wording` explains. Empty if it explains none."""
@@ -214,7 +224,7 @@ class Ranking:
         return 0
 
 
-def _read_wording(kind: str, message: str, *, has_gaps: bool) -> Wording:
+def _read_wording(kind: str, message: str, mask: Callable[[str], str], *, has_gaps: bool) -> Wording:
     is_cut = has_gaps and message.endswith("…") and not message.endswith(" …")
     if is_cut and message[-2:-1].isalnum() and len(message.rpartition(" ")[2]) > len(message) // 2:
         message = message.rpartition(" ")[0] or message  # it was cut within a long word

@@ -27,6 +27,9 @@ _JOB_ENDING = re.compile(f'{IN_JOB}[^"\n]*')  # People copy it from a title, but
 class TextSearch:
     def __init__(self, known: Knowledge, samples: SampleIndex) -> None:
         self._known, self._samples = known, samples
+        # A list asks again for its critical errors, and for each further page. So this maps the last paste to the
+        # titles and messages that are unlike it. It holds only hashes, so that no erased text stays in memory.
+        self._unlike: dict[int, set[int]] = {}
 
     async def select(self, entries: list[Entry], given: str) -> tuple[list[Entry], list[Pair]]:
         """The matching entries, and the `FILTERS` in the text, which the caller applies. Raises `StoreError`."""
@@ -134,10 +137,16 @@ class TextSearch:
         if named or not ranking.is_message:
             return {each.signature for each in named}
         sampled = await self._samples.list_messages() if ranking.needs_samples else {}
-        return await run_in_slices(self._rank(entries, ranking, sampled))
+        key = hash((paste.is_pasted, *paste.lines))
+        self._unlike = {key: self._unlike.get(key, set())}
+        return await run_in_slices(self._rank(entries, ranking, sampled, self._unlike[key]))
 
     def _rank(
-        self, entries: list[Entry], ranking: Ranking, sampled: dict[str, tuple[str, ...]]
+        self,
+        entries: list[Entry],
+        ranking: Ranking,
+        sampled: dict[str, tuple[str, ...]],
+        unlike: set[int],
     ) -> Slowly[set[str]]:
         shared, summaries, covered = self._known.shared, self._known.ledger.summaries, set[str]()
         for name, pattern in list(patterns_of(shared).items()):
@@ -151,6 +160,9 @@ class TextSearch:
             if number % AT_ONCE == 0:
                 yield
             summary, lines = summaries.get(entry.signature), sampled.get(entry.signature, ())
-            if summary and ranking.is_candidate(summary.titles, lines):
-                yield from ranking.add(entry.signature, summary.titles, lines)
+            if not summary or (texts := hash((summary.titles, lines))) in unlike:
+                continue
+            is_candidate = ranking.is_candidate(summary.titles, lines)
+            if not (is_candidate and (yield from ranking.add(entry.signature, summary.titles, lines))):
+                unlike.add(texts)
         return ranking.best() | {each.signature for each in members}

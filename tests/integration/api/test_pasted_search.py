@@ -1,6 +1,7 @@
 """Search finds pasted messages, looks into the details of samples, and understands filters."""
 
 import json
+from unittest import mock
 
 import pytest
 
@@ -11,6 +12,7 @@ from aggregator.publishing.text import Reducer
 from aggregator.records.otlp import read_exception
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.records.sentry import read_event
+from aggregator.search.likeness import Ranking
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
 from aggregator.state import merge_subject
@@ -286,6 +288,37 @@ async def test_filters_in_the_text_select_occurrences_in_any_letter_case(shop):
         await shop.page(text="severity:error")
     with pytest.raises(BadFilterError, match="takes one service"):
         await shop.page(text="service:a", service="b")
+
+
+async def test_paste_is_compared_only_with_errors_that_may_be_like_it(shop):
+    shop.fail(1, "row 5 is bad")
+    shop.fail(2, "'net_price'", kind="KeyError")
+    shop.fail(3, "'NoneType' object has no attribute 'price'", kind="AttributeError")
+    shop.fail(4, "[Errno 2] No such file or directory: '/srv/5.csv'", kind="FileNotFoundError")
+    with mock.patch.object(Ranking, "add", autospec=True, side_effect=Ranking.add) as add:
+        await shop.check({"ERROR shop: ShopError: row 977 is bad": [1]})
+    assert {each.args[1] for each in add.call_args_list} == {name(1)}
+    await shop.check(
+        {
+            "ERROR shop: KeyError: 'net_price'": [2],
+            "ERROR shop: 'NoneType' object has no attribute 'price'": [3],
+            "ERROR shop: [Errno 2] No such file or directory: '/srv/977.csv'": [4],
+        }
+    )
+
+
+async def test_repeated_paste_skips_unlike_errors_until_they_get_another_message(shop):
+    paste = "ERROR shop: ShopError: row 977 is bad"
+    shop.fail(1, "row 5 is bad")
+    shop.fail(2, "the cart is empty")
+    await shop.check({paste: [1]})
+    with mock.patch.object(
+        Ranking, "is_candidate", autospec=True, side_effect=Ranking.is_candidate
+    ) as test:
+        await shop.check({paste: [1]})
+    assert test.call_count == 1
+    shop.fail(2, "row 6 is bad")
+    await shop.check({paste: [1, 2]})
 
 
 async def test_repeated_search_reads_only_new_samples_and_forgets_deleted_ones(shop, monkeypatch):

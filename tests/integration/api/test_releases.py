@@ -1,8 +1,11 @@
 """The verdict on a release blames it for its own bugs, and for no others."""
 
+from unittest import mock
+
 import pytest
 
 from aggregator.base.text import rfc3339
+from aggregator.releases.counting import ReleaseCounter
 from aggregator.state import kinds
 from aggregator.state.triage import Deed, IssueLog
 from node.api.releases.warnings import IN_OUTAGE, YOUNG
@@ -41,6 +44,15 @@ async def test_the_errors_of_a_release_are_sorted_into_four_groups(shop, pause):
     assert await shop.listed() == [("2.5.0", 1, 1), ("2.4.0", 4, 0)]
     assert not (await shop.judge("shop@v2.5.0")).passed
     assert (await shop.judge("2.5.0", min_count=2)).passed
+
+
+async def test_the_list_reads_the_counts_of_new_errors_only_for_a_minimum_count(shop):
+    await shop.fail("2.4.0", 1, 2)
+    await shop.wait(HOUR)
+    await shop.fail("2.5.0", 1, 2, 3, count=2)
+    with mock.patch.object(ReleaseCounter, "read_parts", side_effect=AssertionError):
+        assert await shop.listed() == [("2.5.0", 1, 0), ("2.4.0", 2, 0)]
+    assert await shop.listed(min_count=2) == [("2.5.0", 1, 0), ("2.4.0", 0, 0)]
 
 
 @pytest.mark.long

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from aggregator.base.steps import Slowly
 from aggregator.base.text import rfc3339
 from aggregator.base.times import BadTimeError, seconds_since
-from aggregator.counts.catalog import chunks
+from aggregator.counts.catalog import Entry, chunks
 from aggregator.counts.facets import Facet
 from aggregator.counts.tally import OTHER
 from aggregator.counts.writer import CRITICAL
@@ -63,7 +63,7 @@ class DigestQueries(ErrorQueries):
         await self._catch_up()
         period = Period.since(start, now, self._known.ledger.horizon, window)
         review = _Review(self._errors, period, self._settings.config.web.url)
-        await run_in_slices(review.sort_errors())
+        await run_in_slices(review.sort_errors(await self._search.list_entries()))
         jobs = await run_in_slices(self._list_late_jobs())
         digest = Digest(
             since=rfc3339(period.start),
@@ -120,6 +120,8 @@ class _Review:
         self.errors, self.occurrences, self.totals = 0, 0, Counter[str]()
         self._index, self._known, self._period, self._site = index, index.known, period, site
         self._candidates: dict[Section, list[_Candidate]] = {each: [] for each in SECTIONS}
+        # The catalog already has the first time of each error that shares its row with no other error.
+        self._firsts: dict[str, float] = {}
         rules = rules_of(index.known.shared)
         may_omit = any(each.no_issue or each.no_chat for each in rules.all)
         self._omits = rules.omits if may_omit else None
@@ -128,13 +130,20 @@ class _Review:
             each.environment for runs in runs_of(index.known.shared).values() for each in runs
         }
 
-    def sort_errors(self) -> Slowly[None]:
+    def sort_errors(self, entries: Sequence[Entry]) -> Slowly[None]:
         rows, members = (yield from self._find_rows()), dict[str, list[str]]()
         for chunk in chunks(list(self._known.ledger.summaries.items())):
             yield
             for signature, summary in chunk:
                 members.setdefault(rows.get(summary.group, summary.group), []).append(signature)
                 self._environments.update(summary.environments or ())
+        for chunk in chunks(entries):
+            yield
+            self._firsts.update(
+                (each.group, each.first)
+                for each in chunk
+                if each.group not in rows and members.get(each.group) == [each.signature] == [each.group]
+            )
         # Without one of these decisions, an error is neither resolved nor back.
         decisions = map(self._known.shared.decisions, (*ENDING, kinds.ISSUE_LOG.name))
         ended = {rows.get(each.names[0], each.names[0]) for some in decisions for each in some}
@@ -189,8 +198,11 @@ class _Review:
         summaries = list(filter(None, map(self._known.history.summary, signatures)))
         first = min((each.first for each in summaries), default=0.0)
         # The monthly counts or an issue may know an earlier time.
-        if first >= self._period.start and (earliest := find_first_seen(group, self._known)):
-            first = earliest.at
+        if first >= self._period.start:
+            if group in self._firsts:
+                first = self._firsts[group]
+            elif earliest := find_first_seen(group, self._known):
+                first = earliest.at
         usual = activity.estimate_usual(self._period, first)
         if is_outage(group):
             section = "outage"

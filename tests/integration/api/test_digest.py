@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -157,6 +158,14 @@ async def test_old_news_is_neither_new_nor_back_nor_worse(shop):
             await shop.decide("merge", 2, 3)
         await shop.wait(DAY - 60)
     assert [each.section for each in (await shop.queries.digest()).worst] == ["ongoing"] * 3
+
+
+async def test_the_catalog_tells_which_errors_are_new_without_a_read_of_the_disk(shop):
+    await shop.fail("1.0", 1)
+    await shop.wait(100 * DAY)
+    await shop.fail("1.1", 1, 2)
+    with mock.patch("node.api.digest.find_first_seen", side_effect=AssertionError):
+        assert [each.name for each in (await shop.queries.digest()).worst] == [name(2)]
 
 
 @pytest.mark.long

@@ -4,7 +4,7 @@ The table is no part of the database's format: a node creates it when it is miss
 Its triggers delete a row together with its sample. So `erase` and retention cover the cache, also under those releases.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import partial
 from sqlite3 import Connection
@@ -52,9 +52,11 @@ class DerivedCache:
                 await self._store.commit([_create_table])
                 self._has_table = True
 
-    async def find(self, samples: Iterable[Listed]) -> dict[Listed, Derived]:
+    async def find(self, samples: Collection[Listed]) -> dict[Listed, Derived]:
         """It leaves out values that are missing, damaged or from another version. Raises `StoreError`."""
-        return await self._store.read(lambda db: _read_values(db, samples)) if self._has_table else {}
+        if not samples or not self._has_table:
+            return {}
+        return await self._store.read(partial(_read_values, samples=samples))
 
     async def save(self, values: Mapping[Listed, Derived]) -> None:
         if values and self._has_table:
@@ -67,7 +69,7 @@ def _create_table(db: Connection) -> None:
         db.execute(statement)
 
 
-def _read_values(db: Connection, samples: Iterable[Listed]) -> dict[Listed, Derived]:
+def _read_values(db: Connection, samples: Collection[Listed]) -> dict[Listed, Derived]:
     query = """SELECT checksum, CAST(value AS BLOB) FROM derived
         WHERE signature = ? AND sample = ? AND version = ?"""
     found: dict[Listed, Derived] = {}

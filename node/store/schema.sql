@@ -1,6 +1,7 @@
 -- What one node keeps. Written by one thread only, read by any.
 -- Times are Unix seconds. A window is named by its start second. `day` counts days since 1970-01-01.
 -- All SQL must work with SQLite 3.34, which has no STRICT, RETURNING or DROP COLUMN.
+-- The cache of `derived.py` adds a table and two triggers.
 
 -- One row. The node upgrades an older database, and refuses a newer one.
 CREATE TABLE version (number INTEGER NOT NULL);

@@ -80,7 +80,7 @@ def join_with_and(words: list[str]) -> str:
 
 def rfc3339(seconds: float) -> str:
     """Unix `seconds` as `2026-07-01T12:00:00Z`."""
-    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return datetime.fromtimestamp(seconds, UTC).isoformat()[:19] + "Z"  # `strftime` is slower.
 
 
 def clock_time(seconds: float, now: float) -> str:

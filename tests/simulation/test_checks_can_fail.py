@@ -74,7 +74,7 @@ PAUSED_AS_HOLDER = fault("sleep", "before CreateIssue", 60.0)
 
 def is_mark(operation: Operation) -> bool:
     """Whether it writes how far sessions are settled."""
-    return operation.__qualname__.startswith("put_sessions")
+    return getattr(operation, "__qualname__", "").startswith("put_sessions")
 
 
 def new_pages(operations: Sequence[Operation]) -> list[Page]:

@@ -38,7 +38,7 @@ def date_groups(
     ledger, _, shared = known
     signatures = {name for each in groups for name in ledger.all_signatures_of(each)}
     counted = _find_counted(signatures, groups, known, None)
-    recorded = _find_recorded(groups, shared)
+    recorded = find_recorded(groups, shared)
     if recorded is not None and (counted is None or recorded < counted.at - MARGIN):
         return FirstSeen(recorded, "")
     return counted if services is None else _find_counted(signatures, groups, known, services)
@@ -51,7 +51,7 @@ def date_signature(signature: str, known: _Known) -> FirstSeen | None:
     if own is None:
         return None
     group = ledger.group_of(signature)
-    recorded = _find_recorded([group], shared)
+    recorded = find_recorded([group], shared)
     if recorded is None or recorded >= own.at - MARGIN:
         return own
     # The issue may be that old because of another error that shares it.
@@ -77,7 +77,7 @@ def _find_counted(
     return FirstSeen(at, "" if release == OTHER else release)
 
 
-def _find_recorded(groups: Collection[str], shared: SharedState) -> float | None:
+def find_recorded(groups: Collection[str], shared: SharedState) -> float | None:
     """The earliest time that the issues of these groups record: their first occurrence, or else their creation."""
     times = [fact.since for group in groups for _, fact in shared.facts_about(group)]
     times += filter(None, (shared.read(kinds.FIRST_SEEN, group) for group in groups))

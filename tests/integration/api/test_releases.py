@@ -2,6 +2,7 @@
 
 from unittest import mock
 
+import msgspec
 import pytest
 
 from aggregator.base.text import rfc3339
@@ -110,6 +111,19 @@ async def test_an_issue_that_is_older_than_the_counts_dates_its_error(shop):
         ("2024-09-25", ""),
     ]
     assert await shop.groups("2.5.0") == {"new": [2], "known": [1, 3]}
+
+
+async def test_first_time_in_a_row_follows_a_merge_at_once(shop):
+    async def read_first_day():
+        rows = map(msgspec.json.decode, await shop.queries.errors(ErrorFilter()))
+        return next(row["first_seen"][:10] for row in rows if row["signature"] == name(2))
+
+    await shop.fail("2.5.0", 1, 2)
+    for error, days in ((1, 20), (2, 9)):
+        await shop.node.state.decide(*kinds.FIRST_SEEN.change(name(error), value=int(NOON - days * DAY)))
+    assert await read_first_day() == "2024-09-25"
+    await shop.node.state.decide(*kinds.MERGE.change(name(1), name(2), value=True))
+    assert await read_first_day() == "2024-10-04"
 
 
 @pytest.mark.long

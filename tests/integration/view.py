@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
-import trio
 from starlette.applications import Starlette
 
 import node.store
@@ -140,7 +140,7 @@ class FakeView:
                     losses=self.losses.found,
                     ended_at={},
                     spool=SimpleNamespace(
-                        unreadable={}, denied_at={}, catch_up=trio.lowlevel.checkpoint
+                        unreadable={}, denied_at={}, catch_up=AsyncMock(return_value=True)
                     ),
                     batcher=SimpleNamespace(faults=faults),
                     run_files=SimpleNamespace(list_programs=self.list_programs),

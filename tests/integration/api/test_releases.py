@@ -113,6 +113,18 @@ async def test_an_issue_that_is_older_than_the_counts_dates_its_error(shop):
     assert await shop.groups("2.5.0") == {"new": [2], "known": [1, 3]}
 
 
+async def test_release_does_not_pass_while_the_node_is_still_reading_its_spool(shop):
+    await shop.fail("2.4.0", 1)
+    await shop.fail("2.5.0", 1)
+    assert (await shop.judge("2.5.0")).passed
+    shop.queries._services.ingest.spool.catch_up.return_value = False
+    verdict = await shop.judge("2.5.0")
+    assert verdict.passed is None
+    assert "still reading errors from its spool" in verdict.reason
+    await shop.fail("2.5.0", 2)
+    assert (await shop.judge("2.5.0")).passed is False
+
+
 async def test_first_time_in_a_row_follows_a_merge_at_once(shop):
     async def read_first_day():
         rows = map(msgspec.json.decode, await shop.queries.errors(ErrorFilter()))

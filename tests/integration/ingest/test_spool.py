@@ -456,9 +456,18 @@ async def test_catch_up_counts_a_file_before_the_next_look(tmp_path: Path) -> No
     async with ingesting(tmp_path, ingest__spool_interval=3600) as node:
         await node.until(lambda: node.ingest.spool.looks == 1)
         spool(tmp_path, numbered([error(1)]))
-        with patch.object(spools, "READER_SECONDS", math.inf):
-            await node.ingest.spool.catch_up()
+        assert await node.ingest.spool.catch_up(math.inf)
         assert node.counts() == {title(1): 1}
+
+
+async def test_catch_up_counts_more_files_than_one_look_finds(tmp_path: Path) -> None:
+    async with ingesting(tmp_path, ingest__spool_interval=3600) as node:
+        await node.until(lambda: node.ingest.spool.looks == 1)
+        for session in range(1, 6):
+            spool(tmp_path, numbered([error(1)]), session=bytes([session]) * 16)
+        with patch.object(spools, "FILES", 2):
+            assert await node.ingest.spool.catch_up(math.inf)
+        assert node.counts() == {title(1): 5}
 
 
 async def test_reading_continues_after_catch_up_has_stopped_waiting(tmp_path: Path) -> None:
@@ -469,10 +478,10 @@ async def test_reading_continues_after_catch_up_has_stopped_waiting(tmp_path: Pa
         return original(path, user, oldest)
 
     spool(tmp_path, numbered([error(1)]))
-    with patch.multiple(spools, open_spool=open_spool, READER_SECONDS=0.01):
+    with patch.object(spools, "open_spool", open_spool):
         async with ingesting(tmp_path, ingest__spool_interval=3600) as node:
             try:
-                await node.ingest.spool.catch_up()
+                assert not await node.ingest.spool.catch_up(0.01)
             finally:
                 may_open.set()
             await node.until(lambda: node.counts() == {title(1): 1})

@@ -123,9 +123,12 @@ class NewErrors:
             return []
         unseen, unlinked = groups - self._seen, self._continuing
         self._continuing = {each for each in unseen if find_link(self._known.shared, each)}
-        groups = groups - self._continuing - set(filter(is_awaited, unseen))
-        new, is_any_age = groups - self._seen, not self._has_had_company
+        is_any_age = not self._has_had_company
         since = 0.0 if is_any_age else self._since
+        # An error from before the start must not wait, because a later call would take it for new.
+        awaited = {each for each in unseen if is_awaited(each) and not self._began_before(each, since)}
+        groups = groups - self._continuing - awaited
+        new = groups - self._seen
         # A pattern is news in the place of its members, unless one of them was known before. So is a joined bug.
         wholes = set(filter(self._has_members, {canonical(self._known.shared, each) for each in new}))
         new -= wholes
@@ -139,6 +142,10 @@ class NewErrors:
             ) and (yield from self._has_room(group, lasting, now)):
                 found.append(group)
         return found
+
+    def _began_before(self, group: str, moment: float) -> bool:
+        ledger = self._known.ledger
+        return any(ledger.summaries[each].first < moment for each in ledger.signatures_of(group))
 
     def _has_members(self, group: str) -> bool:
         return is_pattern(group) or has_callers(self._known.shared, group)

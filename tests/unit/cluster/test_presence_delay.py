@@ -33,7 +33,7 @@ def test_other_messages_do_not_wait_and_a_delay_is_limited():
 @pytest.mark.trio
 async def test_first_changed_and_last_presence_and_that_of_a_filer_travel_at_once(autojump_clock):
     _inbox, messages = trio.open_memory_channel(1)
-    network, alice = AsyncMock(messages=messages), replica("alice")
+    network, alice = AsyncMock(messages=messages, peers=lambda: ["bob"]), replica("alice")
     alice.peers.count_here = lambda _now: 29
     clock = SimpleNamespace(now=lambda: NOW, elapsed=trio.current_time)
     own = SimpleNamespace(presence=PRESENCE, is_filer=False)

@@ -470,6 +470,14 @@ async def test_catch_up_counts_more_files_than_one_look_finds(tmp_path: Path) ->
         assert node.counts() == {title(1): 5}
 
 
+async def test_catch_up_knows_of_unread_files_before_the_reader_runs(tmp_path: Path) -> None:
+    path = spool(tmp_path, numbered([error(1)]))
+    reader = spools.SpoolReader([path.parent], tmp_path / "marker", None)
+    assert not await reader.catch_up(0.05)
+    path.unlink()
+    assert await reader.catch_up(math.inf)
+
+
 async def test_reading_continues_after_catch_up_has_stopped_waiting(tmp_path: Path) -> None:
     may_open, original = threading.Event(), spools.open_spool
 

@@ -1,6 +1,6 @@
 """Lets the periodic loops of an idle node rest, and wakes them when their work arrives.
 
-To wake the process costs more than most loops do. So resting loops share the beat on which the node reads its spool.
+Waking the process costs more than most loops do, so resting loops share the beat on which the node reads its spool.
 
 A loop may rest only if every event that gives it urgent work calls `wake_loops`. These events are a write to the
 database, a reload, a change of links, network keys or presences, a new peer to dial, a neighbour whose data differs,

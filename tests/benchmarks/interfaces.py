@@ -204,7 +204,7 @@ def list_forgotten() -> list[str]:
 
 
 def draw_inputs(node: DaemonProcess, draw: random.Random) -> dict[str, str]:
-    """What a person would type about three random errors."""
+    """Choose the names, words and messages that a person would type about three random errors."""
     with closing(sqlite3.connect(f"file:{node.database}?mode=ro", uri=True)) as db:
         rows = [row for (row,) in db.execute("SELECT rowid FROM samples ORDER BY rowid")]
         query = "SELECT signature, record FROM samples WHERE rowid = ?"

@@ -7,7 +7,6 @@ over, and everybody who knows the id can check a signature.
 import contextlib
 import glob
 import hashlib
-import os
 import pwd
 import secrets
 import socket
@@ -19,6 +18,7 @@ import base58
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
+from aggregator.reporters.atomic_file import write_atomically
 from node.config import SetupError
 
 KEY_BYTES = 32
@@ -147,17 +147,10 @@ def read_key(path: Path, what: str, remedy: str) -> bytes:
 
 def write_key(path: Path, key: bytes, what: str) -> None:
     """Write a private file. A crash leaves all of it or nothing. Raises `IdentityError`."""
-    new = path.with_name(path.name + ".new")
     try:
-        new.unlink(missing_ok=True)
-        descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        with open(descriptor, "wb") as file:
+        with write_atomically(path) as file:
             file.write(key)
-            file.flush()
-            os.fsync(file.fileno())
-        new.rename(path)
     except OSError as error:
-        new.unlink(missing_ok=True)
         remedy = "check the directory's owner and free space"
         raise IdentityError(
             f"{path}: the {what} cannot be written ({error.strerror}): {remedy}"

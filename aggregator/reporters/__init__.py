@@ -6,5 +6,6 @@ Kubernetes' `pods`. The files in this folder are shared:
 - `job` makes the record of a failed command, `ending` puts the failure into words, and `python_names` completes its
   stack trace.
 - `foreign` recognises lines that another machine wrote, and `cursor` stores a position in the journal.
+- `atomic_file` replaces a file in one step, also for the node.
 - `node_command` finds the command of the node, if this installation has only the library.
 """

@@ -6,6 +6,7 @@ import re
 import time
 
 from aggregator.client.settings import MACHINE_ID
+from aggregator.reporters.atomic_file import write_atomically
 
 # A position further in the future is from a wrong clock, and would hide new entries.
 AHEAD_SECONDS = 3_600.0
@@ -68,17 +69,8 @@ class Cursor:
         if self._position == self._saved:
             return
         os.makedirs(os.path.dirname(self.path) or ".", 0o700, exist_ok=True)
-        temporary = f"{self.path}.{os.getpid()}"
-        try:
-            with open(temporary, "w", encoding="ascii", errors="replace") as file:
-                file.write(f"{self._position}\n")
-                file.flush()
-                os.fsync(file.fileno())
-            os.replace(temporary, self.path)
-        except OSError:
-            with contextlib.suppress(OSError):
-                os.unlink(temporary)
-            raise
+        with write_atomically(self.path) as file:
+            file.write(f"{self._position}\n".encode("ascii", "replace"))
         self._saved = self._position
 
 

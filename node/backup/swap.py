@@ -10,8 +10,6 @@ one by one, and the name of the folder for the old ones says how far that has co
 No node starts during the first two steps, and the next `restore` goes on from either.
 """
 
-import errno
-import os
 import shutil
 import tempfile
 import time
@@ -19,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from aggregator.cluster.invitation import NetworkKey
+from aggregator.reporters.atomic_file import sync_directory
 from node.backup.file import FILES
 from node.cluster import fleet_file
 from node.cluster.role import FLEET_FILES
@@ -97,15 +96,3 @@ def finish_swap(directory: Path, now: float) -> Path | None:
         aside.rmdir()
     sync_directory(directory)
     return kept
-
-
-def sync_directory(directory: Path) -> None:
-    """Make its names outlast a loss of power."""
-    handle = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(handle)
-    except OSError as error:
-        if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # Some network file systems cannot do this.
-            raise
-    finally:
-        os.close(handle)

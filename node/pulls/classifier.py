@@ -1,7 +1,6 @@
 """The model that classifies causes: the installed one, or the one that `pulls train` left in the state directory."""
 
 import os
-import tempfile
 from functools import lru_cache
 from importlib import resources
 from pathlib import Path
@@ -11,6 +10,7 @@ import msgspec
 from aggregator.base.text import UNREADABLE
 from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Model
+from aggregator.reporters.atomic_file import write_atomically
 from node.config import SetupError
 
 FILE = "classifier.json"
@@ -39,9 +39,5 @@ def _decode(data: bytes) -> Model:
 def save_model(directory: Path, model: Model) -> None:
     """Raises `OSError`."""
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=directory) as folder, Path(folder, FILE).open("wb") as file:
-        os.fchmod(file.fileno(), 0o600)
+    with write_atomically(directory / FILE) as file:
         file.write(msgspec.json.encode(model))
-        file.flush()
-        os.fsync(file.fileno())
-        os.replace(file.name, directory / FILE)

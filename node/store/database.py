@@ -20,6 +20,7 @@ from msgspec.msgpack import decode, encode
 
 from aggregator import __version__
 from aggregator.base.text import UNREADABLE
+from aggregator.reporters.atomic_file import sync_directory, write_atomically
 from node.upgrade.migrations import MIGRATIONS, remove_strict
 
 log = structlog.get_logger("store")
@@ -382,19 +383,9 @@ def _create(path: Path, lost_at: float | None) -> None:
 @contextlib.contextmanager
 def _write_whole(path: Path) -> Generator[sqlite3.Connection]:
     """An empty, private database that gets the name `path` when the block has filled it."""
-    new = path.with_name(path.name + ".new")
-    for leftover in (new, path.with_name(path.name + "-wal"), path.with_name(path.name + "-shm")):
-        leftover.unlink(missing_ok=True)  # SQLite would replay an old log into the new database
-    # SQLite gives its logs the same mode
-    os.close(os.open(new, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
-    try:
-        with contextlib.closing(_connect(new, "rw")) as connection:
-            yield connection
-        new.rename(path)
-    finally:
-        new.unlink(missing_ok=True)  # half a copy must not keep the disk full
-    directory = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    for old_log in (path.with_name(path.name + "-wal"), path.with_name(path.name + "-shm")):
+        old_log.unlink(missing_ok=True)  # SQLite would replay an old log into the new database.
+    # SQLite gives its logs the mode of the database.
+    with write_atomically(path) as new, contextlib.closing(_connect(Path(new.name), "rw")) as connection:
+        yield connection
+    sync_directory(path.parent)

@@ -12,6 +12,7 @@ import time
 from http import HTTPStatus
 from http.client import HTTPException
 
+from aggregator.reporters.atomic_file import write_atomically
 from aggregator.reporters.follow.journal_tail import find_state_directory, warn
 from aggregator.reporters.pods.api import CONFIG_MAPS, Api, Refused
 from aggregator.reporters.pods.kills import read_object
@@ -73,9 +74,8 @@ class Memory:
         self._saved = json.dumps(stored, separators=(",", ":"))
         try:
             os.makedirs(os.path.dirname(self._path), 0o700, exist_ok=True)
-            with open(f"{self._path}.new", "w", encoding="ascii") as file:
-                file.write(self._saved)
-            os.replace(file.name, self._path)
+            with write_atomically(self._path) as file:
+                file.write(self._saved.encode("ascii"))
         except OSError as error:
             self._warn(f"{self._path}: {error.strerror}")
 

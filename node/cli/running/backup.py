@@ -4,7 +4,6 @@ import io
 import os
 import stat
 import sys
-import tempfile
 import time
 from collections.abc import Generator
 from contextlib import ExitStack, closing, contextmanager, redirect_stdout, suppress
@@ -15,10 +14,10 @@ import msgspec
 
 from aggregator import __version__
 from aggregator.base.text import join_with_and
+from aggregator.reporters.atomic_file import sync_directory, write_atomically
 from node import identity
 from node.backup.file import FILES, FORMAT, BadBackup, Manifest, peek_manifest, write_backup
 from node.backup.settings import collect_settings
-from node.backup.swap import sync_directory
 from node.cli.command import (
     Answer,
     Cli,
@@ -112,16 +111,9 @@ def write_to_file(directory: Path, manifest: Manifest, path: Path) -> None:
     """An earlier backup stays until the new one is whole."""
     if earlier := find_replaced(path, manifest.node):
         refuse_after_loss(directory, path, earlier)
-    with open_files(directory, manifest.files, path.parent) as files:
-        handle, new = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
-        try:
-            with open(handle, "wb") as output:
-                write_backup(output, manifest, files)
-                os.fsync(handle)
-            Path(new).replace(path)
-        finally:
-            Path(new).unlink(missing_ok=True)
-    with suppress(OSError):  # some network file systems cannot do this
+    with open_files(directory, manifest.files, path.parent) as files, write_atomically(path) as output:
+        write_backup(output, manifest, files)
+    with suppress(OSError):  # The directory may allow new files, but no reading.
         sync_directory(path.parent)
 
 

@@ -226,7 +226,7 @@ def test_a_database_of_another_version_is_refused_unchanged_with_its_path(tmp_pa
 def test_a_new_database_is_private_and_does_not_replay_an_old_log(tmp_path: Path) -> None:
     path = tmp_path / NAME
     (tmp_path / f"{NAME}-wal").write_bytes(b"left over")
-    (tmp_path / f"{NAME}.new").write_bytes(b"half of one")
+    (tmp_path / f"{NAME}.0123456789abcdef.new").write_bytes(b"half of one")
     connection = open_writer(path)
     assert connection.execute("SELECT count(*) FROM pages").fetchone() == (0,)
     assert {each.stat().st_mode & 0o777 for each in tmp_path.iterdir()} == {0o600}

@@ -237,17 +237,23 @@ def test_marks_of_a_job_change_neither_output_nor_exceptions_nor_lifetimes(tmp_p
     assert (watched.stdout, watched.stderr) == (alone.stdout, alone.stderr)
 
 
+# `Future.result` raises in another line if it has had to wait, so the program decides which of its calls wait.
 FUTURES = """
-import gc, sys, traceback, weakref, aggregator
+import gc, sys, threading, time, traceback, weakref, aggregator
 aggregator.install("shop")
 from concurrent.futures import Future, ThreadPoolExecutor
 gc.disable()
 class Parcel: pass
 def weigh(parcel): raise KeyError("grams")
+def weigh_when_awaited():
+    while sys._current_frames()[threading.main_thread().ident].f_code.co_name != "wait": time.sleep(0.001)
+    weigh(0)
 with ThreadPoolExecutor(1) as pool:
     parcels = [Parcel(), Parcel()]
     read, unread = [pool.submit(weigh, each) for each in parcels]
-    for call in (read.result, lambda: list(pool.map(weigh, [0]))):
+    mapped = pool.map(weigh, [0])
+    pool.submit(int).result()  # The only thread has now finished all earlier tasks.
+    for call in (read.result, lambda: list(mapped), lambda: pool.submit(weigh_when_awaited).result()):
         try: call()
         except KeyError as error: print(traceback.format_exc(), vars(error))
 print(type(unread), repr(unread).split()[3:], unread.done(), read.cancel())

@@ -51,7 +51,6 @@ def install(
     host: str | None = None,
     hooks: Iterable[Hook] | None = None,
     enabled: bool = True,
-    environment_allow: Iterable[str] | None = None,
     tags: Mapping[str, object] | None = None,
     ignore: Iterable[type[BaseException] | str] | None = None,
     own_code: Iterable[str] | None = None,
@@ -90,7 +89,6 @@ def install(
                        "threads" includes the failed tasks of an executor whose futures nobody reads.
                        "asyncio" is the part of "logging" that reports failed tasks which nobody awaits
     enabled            False: the call does nothing
-    environment_allow  another name for `env_allow`
     """
     global _client
     arguments = dict(locals())

@@ -8,7 +8,6 @@ from aggregator.base import limits
 from aggregator.grouping import Grouping
 from node.api.schemas.errors import IssueRef
 from node.api.schemas.patterns import PatternRow
-from node.upgrade.fields import OldRuled
 
 USER_HEADER = "aggregator-user"  # who gives a command
 
@@ -31,7 +30,7 @@ class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
     environment: Annotated[str, msgspec.Meta(max_length=limits.NAME_CHARS)] = ""
 
 
-class Ruled(OldRuled, msgspec.Struct, frozen=True):
+class Ruled(msgspec.Struct, frozen=True):
     """A decision that was stored."""
 
     action: str

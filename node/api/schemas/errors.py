@@ -12,7 +12,6 @@ from node.api.schemas.faults import FaultRow
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 from node.api.schemas.patterns import PatternRow
 from node.api.schemas.rules import RuleRow
-from node.upgrade.fields import OldRow
 
 NOTE_HEADER = "aggregator-note"
 # This header names the filters that the node knows, with commas between them.
@@ -78,7 +77,7 @@ class IssueRef(msgspec.Struct, frozen=True, omit_defaults=True):
     original_url: str = ""
 
 
-class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
+class ErrorRow(msgspec.Struct, frozen=True, kw_only=True):
     """One error. Counts are those of the lookback; `total` includes the days before."""
 
     signature: str
@@ -245,7 +244,7 @@ class CallerRow(msgspec.Struct, frozen=True, kw_only=True):
     total: int  # These are its occurrences within 30 days.
 
 
-class Detail(OldRow, msgspec.Struct, frozen=True):
+class Detail(msgspec.Struct, frozen=True):
     """All that is known about one error."""
 
     group: str  # canonical

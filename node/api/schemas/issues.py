@@ -3,10 +3,9 @@
 import msgspec
 
 from node.api.schemas.errors import Listed
-from node.upgrade.fields import OldGroup, OldRow
 
 
-class BundleRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
+class BundleRow(msgspec.Struct, frozen=True, kw_only=True):
     """One error that is due and has no issue."""
 
     group: str
@@ -20,7 +19,7 @@ class BundleRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     at_least: bool = False  # `count` is a lower bound
 
 
-class IssueRow(OldRow, msgspec.Struct, frozen=True):
+class IssueRow(msgspec.Struct, frozen=True):
     repository: str
     number: int
     url: str
@@ -50,7 +49,7 @@ class Panic(msgspec.Struct, frozen=True):
     end: bool = False
 
 
-class Planned(OldGroup, msgspec.Struct, frozen=True):
+class Planned(msgspec.Struct, frozen=True):
     """The text of an issue."""
 
     group: str

@@ -127,6 +127,22 @@ async def test_event_for_two_targets_counts_once_after_a_restart(away, tmp_path)
         assert len(made.notifier.waiting) == 1
 
 
+async def test_stored_event_with_the_field_root_of_0_37_is_still_sent(away, tmp_path):
+    async with machine(tmp_path, away.url) as made:
+        made.notifier.on_event(event("waits"))
+        await until(made.notifier.count_delayed)
+    path = tmp_path / "state" / queue_file.NAME
+    stored = msgspec.msgpack.decode(path.read_bytes())
+    (queue,) = stored["queues"]
+    (waiting,) = queue["backlog"] + queue["message"]
+    waiting["letter"]["event"]["root"] = name(1)
+    path.write_bytes(msgspec.msgpack.encode(stored))
+    async with machine(tmp_path, away.url) as made:
+        await come_back(away, made)
+    (sent,) = away.got[-1][1]["events"]
+    assert (sent["text"], "root" in sent) == ("waits", False)
+
+
 async def test_retry_does_not_write_the_file_again(away, tmp_path, monkeypatch):
     writes = []
     async with machine(tmp_path, away.url) as made:

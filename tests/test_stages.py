@@ -1,5 +1,6 @@
 """The stages of `make test-all` and the jobs of the workflow run each test that is not slow exactly once."""
 
+import json
 import os
 import re
 import shlex
@@ -51,7 +52,9 @@ def run_ci(directory, *arguments, failing=""):
         (directory / name).chmod(0o755)
     environment = {"PATH": os.environ["PATH"], "FAILING": failing}
     status = subprocess.call([directory / ".ci/run", *arguments], env=environment)
-    return status, [shlex.split(line) for line in (directory / "commands").read_text().splitlines()]
+    *commands, summary = map(shlex.split, (directory / "commands").read_text().splitlines())
+    assert summary[:3] == ["python", "-m", "tests.costs"], "every run ends with its costs"
+    return status, commands
 
 
 def list_parts_of_workflow():
@@ -78,6 +81,10 @@ def test_any_failure_fails_the_run_and_style_types_and_rules_end_it(tmp_path, fa
     assert sorted(command[0] for command in commands) == sorted(tools.split())
 
 
+def test_failure_of_the_summary_does_not_fail_the_run(tmp_path):
+    assert run_ci(tmp_path, failing="python -m tests.costs *")[0] == 0
+
+
 @pytest.mark.parametrize("parts", [[""], list_parts_of_workflow()], ids=["whole", "workflow"])
 def test_each_test_runs_exactly_once(tmp_path, parts):
     runs = [run_ci(tmp_path, part) for part in parts]
@@ -100,3 +107,5 @@ def test_each_test_runs_exactly_once(tmp_path, parts):
         subprocess.run([sys.executable, *arguments, *options], cwd=tmp_path, env=environment, check=True)
     expected = [f"{name}::{test}" for name in files for test in ("test_quick", "test_long")]
     assert sorted((tmp_path / "ran").read_text().splitlines()) == sorted(expected)
+    costs = (tmp_path / ".venv/costs.jsonl").read_text().splitlines()
+    assert sorted(json.loads(line)["test"] for line in costs) == sorted(expected)

@@ -5,6 +5,7 @@ as a line of JSON. It gets two lines back: the process id, and later the exit st
 """
 
 import atexit
+import functools
 import gc
 import importlib
 import json
@@ -21,69 +22,106 @@ from contextlib import suppress
 from tests.isolation import hide_installation
 
 PRELOADED = (
+    "_colorize",
+    "anyio._backends._trio",
+    "multiaddr.codecs.cid",
+    "multiaddr.codecs.uint16be",
+    "node.app",
     "node.roles.full",
     "node.roles.light",
     "node.cluster.network.network",
     "node.github.repository",
+    "libp2p.utils.connection_shutdown",
     "tests.github.server",
 )
+# Each module with such a part in its name is preloaded, too.
+PRELOADED_PARTS = (
+    ".cli.",
+    "node.api.",
+    "node.cluster.",
+    "node.ops.",
+    "aggregator.reporters.",
+    "aggregator.output.",
+)
+CACHED_FUNCTION = type(functools.cache(print))
 
 
 def preload():
-    """Does once what each process would do on first use: imports, and compiling the expressions that name an error."""
+    """Does once what each process would do on first use: imports, and compiling regular expressions."""
+    gc.disable()
     for name in PRELOADED:
         importlib.import_module(name)
+    for package in ("aggregator", "node"):
+        for module in pkgutil.walk_packages(sys.modules[package].__path__, f"{package}."):
+            if any(part in module.name for part in PRELOADED_PARTS) and not module.name.endswith(
+                "__main__"
+            ):
+                importlib.import_module(module.name)
     from aggregator.base.steps import finish
+    from aggregator.publishing import vocabulary
     from aggregator.records.record import ErrorRecord
     from aggregator.records.sample import redact_in_steps
     from aggregator.signature import sign
 
-    for module in pkgutil.walk_packages(sys.modules["node"].__path__, "node."):
-        if ".cli." in module.name and not module.name.endswith("__main__"):
-            importlib.import_module(module.name)
     for message in ("order 17 has no 'price' at https://shop/a?token=b", "order 17"):
         sign(finish(redact_in_steps(ErrorRecord(message=message), {})))
-    gc.freeze()  # or each process would copy all objects when it collects garbage
+    vocabulary._load()
+    compile_lazy_patterns()
+    gc.freeze()  # Otherwise each process would copy all objects when it collects garbage.
+    gc.enable()
 
 
-def serve():
-    """Returns only in a new process, with its command."""
-    signal.signal(signal.SIGCHLD, reap_children)
+def compile_lazy_patterns():
+    modules = [module for name, module in sys.modules.items() if name.startswith("aggregator.")]
+    for value in [value for module in modules for value in vars(module).values()]:
+        if isinstance(value, CACHED_FUNCTION) and value.__qualname__.startswith("lazy_pattern."):
+            value()
+
+
+def serve(prepare=lambda: None):
+    """Returns only in a new process, with its command. `prepare` runs before the first request, if any comes."""
+    connections = {}  # by the id of the process that each has asked for
     with socket.socket(fileno=int(sys.argv[1])) as listener:
-        while sys.stdin not in select.select([sys.stdin, listener], [], [])[0]:
+        ended, ending = socket.socketpair()
+        ending.setblocking(False)
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        signal.set_wakeup_fd(ending.fileno(), warn_on_full_buffer=False)
+        if sys.stdin not in select.select([sys.stdin, listener], [], [])[0]:
+            prepare()
+        while sys.stdin not in (ready := select.select([sys.stdin, listener, ended], [], [])[0]):
+            if ended in ready:
+                ended.recv(4096)
+                report_ended(connections)
+            if listener not in ready:
+                continue
             connection, _ = listener.accept()
-            if not os.fork():
-                listener.close()
-                return supervise(connection)
-            connection.close()
+            if child := os.fork():
+                connections[child] = connection
+                continue
+            signal.set_wakeup_fd(-1)
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            for inherited in (ended, ending, *connections.values()):
+                inherited.close()
+            return take_request(connection)
     os._exit(0)
 
 
-def reap_children(*_):
-    """Ignoring SIGCHLD would also reap them, but would discard the CPU times that `tests.costs` reads."""
+def report_ended(connections):
     with suppress(ChildProcessError):
-        while os.waitpid(-1, os.WNOHANG)[0]:
-            pass
+        while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+            child, status = ended
+            with connections.pop(child) as connection, suppress(OSError):  # The client may have left.
+                connection.sendall(b"%d\n" % os.waitstatus_to_exitcode(status))
 
 
-def supervise(connection):
-    """Only a parent learns an exit status, so each process has one that does nothing else."""
-    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-    streams = socket.recv_fds(connection, 1, 3)[1]
+def take_request(connection):
     with connection, connection.makefile() as lines:
-        command = json.loads(lines.readline())
-        child = os.fork()
-        for number, stream in enumerate(streams):
-            if not child:
-                os.dup2(stream, number)
+        for number, stream in enumerate(socket.recv_fds(connection, 1, 3)[1]):
+            os.dup2(stream, number)
             os.close(stream)
-        if not child:
-            return command
-        try:
-            connection.sendall(b"%d\n" % child)
-            connection.sendall(b"%d\n" % os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
-        finally:
-            os._exit(0)
+        command = json.loads(lines.readline())
+        connection.sendall(b"%d\n" % os.getpid())
+    return command
 
 
 def become(command, environment, directory):
@@ -130,5 +168,4 @@ def exit_quickly(status):
 
 if __name__ == "__main__":
     hide_installation()
-    preload()
-    become(**serve())
+    become(**serve(preload))

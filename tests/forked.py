@@ -82,11 +82,12 @@ class Fork:
             [each.fileno() for each in streams],
         )
         self.pid = int(self._answers.readline())
+        self._descriptor = self._answers.fileno()
         self._lock = threading.Lock()
 
     def poll(self):
         with self._lock:
-            if self.returncode is None and self._has_answer():
+            if self.returncode is None and self._wait_answer(0):
                 with self._answers:
                     self.returncode = int(self._answers.readline())
         return self.returncode
@@ -96,7 +97,7 @@ class Fork:
         while self.poll() is None:
             if time.monotonic() > end:
                 raise subprocess.TimeoutExpired(self.args, timeout)
-            time.sleep(0.005)
+            self._wait_answer(0.1)  # Another thread may take the answer meanwhile.
         return self.returncode
 
     def terminate(self):
@@ -110,16 +111,22 @@ class Fork:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, number)
 
-    def _has_answer(self):
+    def _wait_answer(self, seconds):
         poller = select.poll()
-        poller.register(self._answers, select.POLLIN)
-        return bool(poller.poll(0))
+        poller.register(self._descriptor, select.POLLIN)
+        return bool(poller.poll(1000 * seconds))
+
+
+def _starts_like_server(env):
+    at_start = {name: value for name, value in env.items() if name.startswith(READ_AT_START)}
+    if env.get("LANG", "C.UTF-8") == "C.UTF-8":  # Without a locale, Python chooses this one.
+        at_start.setdefault("LC_ALL", "C.UTF-8")
+    return at_start == ENVIRONMENT
 
 
 def start(command, *, env, stdout, stderr, stdin=None, cwd=None, server=None):
     """The streams are open files. `server` is the result of `open_server`, and replaces the usual server."""
-    at_start = {name: value for name, value in env.items() if name.startswith(READ_AT_START)}
-    if _servers and list(command[:2]) == [sys.executable, "-m"] and at_start == ENVIRONMENT:
+    if _servers and list(command[:2]) == [sys.executable, "-m"] and _starts_like_server(env):
         server = server or _servers[-1]
     with open(os.devnull) as nothing:
         stdin = stdin or nothing

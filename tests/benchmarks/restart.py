@@ -27,7 +27,7 @@ QUIET = 3.0  # seconds; the loops of a start pause for at most two seconds
 
 def make_node(directory, checkout, state):
     node = DaemonProcess(directory, SETTINGS, {"PYTHONPATH": str(checkout.absolute())})
-    node.config.write_text(node.config.read_text().replace('spool_interval = "100ms"\n', ""))
+    node.config.write_text(node.config.read_text().replace('spool_interval = "500ms"\n', ""))
     shutil.copytree(state, node.database.parent)
     return node
 

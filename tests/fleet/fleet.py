@@ -31,12 +31,12 @@ from tests.fleet.cables import Cables
 from tests.fleet.founding import CONFIG, Founded, listening
 from tests.fleet.harness import NO_TICKS, DaemonProcess
 from tests.integration.standin import Hub
+from tests.polling import SHORTEST, pauses
 from tests.sender import Map, Sender, error, new_session, numbered
 
 WITHIN = 10.0  # seconds: twice the five within which every node must know a count
 # seconds for an operation that takes at most ten on an idle machine, so that a broken test ends
 PATIENCE = 120.0
-LOOK = 0.1  # seconds between two checks of a state that sends no event
 SETTINGS = f"""\
 [bundle]
 interval = "{NO_TICKS}"
@@ -335,11 +335,12 @@ def difference(expected: Mapping[str, int], shown: Mapping[str, int]) -> dict[st
     return {each: pair for each, pair in pairs.items() if pair[0] != pair[1]}
 
 
-async def until(true: Callable[[], Awaitable[bool]], within: float, look: float = LOOK) -> None:
-    """Check again every `look` seconds. Raises `trio.TooSlowError`."""
+async def until(true: Callable[[], Awaitable[bool]], within: float, look: float = SHORTEST) -> None:
+    """Check again and again, with pauses of at least `look` seconds. Raises `trio.TooSlowError`."""
+    waits = pauses(look)
     with trio.fail_after(within):
         while not await true():  # noqa: ASYNC110  # what a node shows sets no event
-            await trio.sleep(look)
+            await trio.sleep(next(waits))
 
 
 async def all_of(conditions: Iterable[Awaitable[bool]]) -> bool:

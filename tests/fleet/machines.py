@@ -5,23 +5,18 @@ import shutil
 import sqlite3
 import subprocess
 import sys
-import time
 from contextlib import closing
 
 from node.api.releases.readiness import CATCHING_UP
 from node.api.schemas.releases import ReleaseFilter
-from tests import forked
+from tests import forked, polling
 from tests.fleet.fleet import PATIENCE, FleetNode
 from tests.fleet.founding import listening, reserve
 from tests.fleet.harness import NO_TICKS
 
 
 def wait_for(condition):
-    deadline = time.monotonic() + PATIENCE
-    while not (found := condition()):
-        assert time.monotonic() < deadline, "the condition never became true"
-        time.sleep(0.1)
-    return found
+    return polling.eventually(condition, "the condition", PATIENCE)
 
 
 def decisions(machine):

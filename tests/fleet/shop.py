@@ -2,16 +2,15 @@
 
 import json
 import re
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
 from aggregator.github.claims import ref
+from tests import polling
 from tests.integration.standin import Hub
 
 PATIENCE = 120.0  # seconds for an eventual result, with many takeover ages and restarts
-BETWEEN = 0.1  # seconds between two checks
 # After a day without an occurrence, the first line begins with "Last seen on".
 COUNT = re.compile(
     r"^\*\*(?:Last seen on [\w ]+\.\*\* It occurred )?(?:at least )?([\d,]+) times?\b", re.MULTILINE
@@ -22,13 +21,7 @@ def eventually[T](
     look: Callable[[], T], what: str, patience: float = PATIENCE, shown: Callable[[], Any] = str
 ) -> T:
     """Call `look` until it returns a true value, and return that. `shown`: text for the error after a timeout."""
-    end = time.monotonic() + patience
-    while time.monotonic() < end:
-        found = look()
-        if found:
-            return found
-        time.sleep(BETWEEN)
-    raise AssertionError(f"{what}: not in {patience} s\n{shown()}")
+    return polling.eventually(look, what, patience, shown)
 
 
 def count_in(issue: dict[str, Any]) -> int:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import sys
-import time
 from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -17,7 +16,7 @@ import github
 import httpx
 from github.Repository import Repository
 
-from tests import forked
+from tests import forked, polling
 
 ROOT = Path(__file__).parents[2]
 PATIENCE = 60.0  # seconds for an eventual result
@@ -160,13 +159,7 @@ def started(*arguments: str) -> Generator[Hub]:
 
 def eventually[T](look: Callable[[], T | None]) -> T:
     """Call `look` until it returns a true value, and return that."""
-    end = time.monotonic() + PATIENCE
-    while time.monotonic() < end:
-        found = look()
-        if found:
-            return found
-        time.sleep(0.05)
-    raise AssertionError(f"nothing came in {PATIENCE} s")
+    return polling.eventually(look, "a result", PATIENCE)
 
 
 def at_once[T](jobs: list[Callable[[], T]]) -> list[T]:

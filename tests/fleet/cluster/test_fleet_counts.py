@@ -18,7 +18,12 @@ def counts_in_issues(some: Fleet) -> list[int]:
 
 
 @pytest.mark.parametrize(
-    ("errors", "occurrences"), [(2, 100), pytest.param(20, 10_000, marks=pytest.mark.long)]
+    ("errors", "occurrences"),
+    [
+        (2, 100),
+        pytest.param(4, 1_600, marks=pytest.mark.long),
+        pytest.param(20, 10_000, marks=pytest.mark.slow),
+    ],
 )
 async def test_three_nodes_count_exactly_and_file_this_count(
     tmp_path: Path, founded: Founded, hub: Hub, errors: int, occurrences: int

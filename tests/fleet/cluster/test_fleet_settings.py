@@ -2,7 +2,6 @@
 
 import json
 import sqlite3
-import subprocess
 import sys
 from contextlib import closing
 from functools import partial
@@ -14,6 +13,7 @@ from msgspec.msgpack import decode
 from aggregator.state import Decision
 from node.api.schemas.fleet import SettingChange
 from node.store.store import read_entries
+from tests import forked
 from tests.fleet.fleet import PATIENCE, fleet, name, until
 from tests.sender import error
 
@@ -21,17 +21,12 @@ from tests.sender import error
 async def run(node, *arguments, code=0, stdin=b""):
     """The output of a command, on one line."""
     command = [sys.executable, "-m", "node.cli", "--config", str(node.config), *arguments]
-    done = await trio.run_process(
-        command,
-        stdin=stdin,
-        env=node.environment,
-        cwd=node.directory,
-        capture_stdout=True,
-        stderr=subprocess.STDOUT,
-        check=False,
+    done = await trio.to_thread.run_sync(
+        partial(forked.run, command, env=node.environment, cwd=node.directory, given=stdin)
     )
-    assert done.returncode == code, done.stdout
-    return " ".join(done.stdout.decode().split())
+    output = done.stdout + done.stderr
+    assert done.returncode == code, output
+    return " ".join(output.split())
 
 
 async def eventually(condition):

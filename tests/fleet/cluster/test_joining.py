@@ -2,7 +2,6 @@
 
 import contextlib
 import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -16,6 +15,7 @@ from node.cli.fleet.invite import invite
 from node.cli.fleet.join import join
 from node.cli.fleet.status import machines
 from node.cluster import fleet_file
+from tests import polling
 from tests.fleet.founding import reserve
 from tests.fleet.harness import DaemonProcess
 from tests.integration.command_line import run_verb
@@ -55,10 +55,7 @@ class Machine(DaemonProcess):
 
 
 def until(true: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not true():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    polling.eventually(true, "the condition", PATIENCE)
 
 
 def both_here(one: Machine, other: Machine) -> bool:

@@ -4,7 +4,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from contextlib import contextmanager
 from pathlib import Path
+
+from tests import forked
 
 ROOT = Path(__file__).parents[1]
 # A commit never changes, so all tests and runs share its files and their bytecode. `make clean` removes them.
@@ -32,3 +35,16 @@ def unpack_release(revision):
     except OSError:  # Another worker has unpacked the same commit in the meantime.
         shutil.rmtree(unpacked)
     return source
+
+
+@contextmanager
+def serve_release(revision):
+    """Yields the directory of a release from 0.26.0 on, and the address of its fork server.
+
+    The server costs as much as one start of a node, so it pays off from the second start on.
+    """
+    source = unpack_release(revision)
+    environment = forked.ENVIRONMENT | {"PYTHONPATH": f"{source}:{ROOT}"}
+    command = [sys.executable, "-m", "tests.release_server"]
+    with forked.open_server(command, env=environment, cwd=source) as address:
+        yield source, address

@@ -25,7 +25,7 @@ SMALL = 8  # In a fleet of up to this many nodes, every presence travels at once
 DELAY_SHARE = 0.4  # A presence may wait for this share of a period at each hop.
 ABSENT = 1_000  # nodes that are away or have left, and whose last presence is kept
 # Full nodes share a fleet from this release on. When you raise it, delete the branches that name an earlier release.
-OLDEST = (0, 29)
+OLDEST = (0, 37)
 # A member that is too old is reported for this many seconds after it was last heard.
 TOO_OLD_MEMORY = 3_600.0
 

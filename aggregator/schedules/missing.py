@@ -25,12 +25,11 @@ def judge_machines(
     job: ScheduledJob,
     machines: Collection[JobMachine],
     now: int,
-    complete_since: int,
     find_departure: Callable[[str], int],
 ) -> Slowly[list[JobMachine]]:
-    """The machines whose state changes. Before `complete_since`, the fleet may not have recorded every run."""
+    """The machines whose state changes."""
     regular = [each for each in machines if each.is_regular]
-    overdue = _find_overdue(job, regular, now, complete_since)
+    overdue = _find_overdue(job, regular, now)
     last_arrival = max((each.streak_began for each in machines), default=0)
     changed: list[JobMachine] = []
     for machine in regular:
@@ -60,15 +59,13 @@ def _is_permanent(machine: JobMachine, last_arrival: int) -> bool:
     return machine.run.ended - machine.streak_began >= PERMANENT and not is_replaced
 
 
-def _find_overdue(
-    job: ScheduledJob, regular: Collection[JobMachine], now: int, complete_since: int
-) -> dict[str, int]:
+def _find_overdue(job: ScheduledJob, regular: Collection[JobMachine], now: int) -> dict[str, int]:
     """The deadline of each machine that has missed a run which another regular machine has made."""
     running = [each for each in regular if now <= each.deadline]
     next_run = expect_next(job)
     if not running or not next_run or now > next_run.deadline:
         return {}  # If all machines have stopped, the job itself is late.
-    resumed = max(complete_since, min(each.unbroken_since for each in running))
+    resumed = min(each.unbroken_since for each in running)
     last_run = max(each.run.ended for each in running)
     # Machines with different hours miss their deadlines one by one, even if all of them have stopped.
     may_all_have_stopped = any(now > each.due for each in running)

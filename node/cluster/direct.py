@@ -3,8 +3,7 @@
 In a large fleet, that member is often no neighbour. Then up to two other members pass the request on.
 
 The topics are `view` (`api/issues/filers.py`), `run` (file now), `token` (check your token), and those of
-`notify/courier.py`. Ask only nodes with the feature `direct`, and for `token` only those whose view has
-`checks_token`.
+`notify/courier.py`.
 """
 
 from collections.abc import Awaitable, Callable

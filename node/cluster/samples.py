@@ -12,7 +12,7 @@ import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import islice, zip_longest
+from itertools import islice
 from typing import Any
 
 import msgspec
@@ -66,7 +66,7 @@ class OfferSamples(msgspec.Struct, frozen=True, tag="offer"):
     """Asks which of these samples the other node lacks."""
 
     ids: list[str]
-    sources: list[str] = []  # the name of each one's source: any sample of that will do
+    sources: list[str]  # the name of each one's source: any sample of that will do
 
 
 _requests = msgspec.msgpack.Decoder(FindSample | KeepSample | OfferSamples)
@@ -268,7 +268,7 @@ def _find_record(db: Connection, names: list[str]) -> bytes:
 
 
 def _find_lacking(db: Connection, offer: OfferSamples) -> list[str]:
-    offered = zip_longest(offer.ids[:OFFERED], offer.sources[:OFFERED], fillvalue="")
+    offered = zip(offer.ids[:OFFERED], offer.sources, strict=False)
     return [name for name, source in offered if not find_named(db, (name, source))]
 
 

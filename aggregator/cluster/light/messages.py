@@ -91,11 +91,11 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     path: MemberPath = []
     edition: Hash | None = None  # of its patterns; None: keep yours
     excerpt: Excerpt | None = None  # if the request has asked, and has another one
-    checked_in: bool = False  # It has stored the check-ins. A full node of 0.2.0 may ignore them.
+    checked_in: bool = False  # Light nodes up to 0.37.0 repeat their check-ins until this is true.
     erasures: ErasureOffer | None = None  # if the request has another tag
     occurrences: int = 0  # that the next request may bring
     repeat_pause: int = 0  # Mere repeats should wait this many seconds; see `repeats.py`.
-    runs: RunAdvice | None = None  # A node before version 0.16.0 ignores runs, and omits this field.
+    runs: RunAdvice = RunAdvice()  # if the request has runs
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

@@ -21,7 +21,6 @@ class CallTrouble(NamedTuple):
 NO_ADDRESS = CallTrouble("no address of a full node is known", "add one to network.seeds")
 SWITCHED_OFF = CallTrouble("network.enabled is false", "set it to true, and restart the node")
 BUSY = CallTrouble("the full nodes are busy", "wait; if this lasts, add a full node")
-NO_JOBS = CallTrouble("the full nodes that answer are too old to watch jobs", "upgrade a full node")
 CLOCK_BEHIND = CallTrouble(
     "this machine's clock is so far behind a full node's that new errors are too old to be counted",
     SET_CLOCK,

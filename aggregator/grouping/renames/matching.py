@@ -143,7 +143,7 @@ class _Matcher:
             kinds.CONTINUES.change(newer.name, older.name, value=began),
             kinds.MERGE.change(older.name, newer.name, value=True),
         ]
-        # A node of an earlier release reads the mute of the smallest name, which may be the newer one.
+        # Each name of a merged error stores the mute that is in force (see `aggregator.issues.triage.mutes`).
         if mute := self._shared.read(kinds.MUTE, canonical(self._shared, older.name)):
             changes.append(kinds.MUTE.change(newer.name, value=mute))
         return [Decision(*each, 1, AUTOMATIC) for each in changes]

@@ -2,7 +2,7 @@
 
 A learned pattern names the hash of one stack trace, and its errors are too many to link one by one. So the first error
 with the new stack trace gets a *copy* of the pattern, and an ordinary link joins the copy to the pattern. Light nodes
-and earlier releases apply the copy like any other pattern, and `ending` ends the link if one release has both.
+apply the copy like any other pattern, and `ending` ends the link if one release has both.
 """
 
 from collections.abc import Iterable
@@ -57,7 +57,7 @@ def link_copy(
     pattern = _choose_pattern(statement, path, scopes, book, known)
     if pattern is None:
         return []
-    # Up to 0.33.0, a node withdraws the second merge of a pattern with a smaller name. The smallest name has none.
+    # All nodes must link the copy to the same name, and a node of 0.37.0 chooses the smallest one.
     copy, older = copy_pattern(pattern, statement, summary.first), min(list_copies(shared, pattern.name))
     # The node may have learned the same pattern from the new errors before it compared their stack traces.
     learned = patterns_of(shared).get(copy.name)

@@ -16,8 +16,6 @@ from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
 from math import inf
 
-from msgspec.structs import replace
-
 from aggregator import __version__
 from aggregator.base.steps import Slowly
 from aggregator.grouping.renames.ending import end_link
@@ -31,7 +29,7 @@ from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.callers import is_by_person
 from aggregator.state.links import Link
 from aggregator.state.lookups import find_link, is_in_force, list_names, upgrades_of
-from aggregator.state.patterns import AUTOMATIC, is_automatic, is_pattern
+from aggregator.state.patterns import AUTOMATIC, is_pattern
 
 
 class _Rank(IntEnum):
@@ -78,18 +76,15 @@ def correct_links(name: str, shared: SharedState) -> list[Decision]:
         # The old errors are merged at this moment, so each is judged by its own names only.
         ranks = {each: _rank(shared, list_names(shared, each.older)) for each in to_old}
         return end_link(shared, max(to_old, key=lambda each: (ranks[each], each.older)))
-    # A `split` on a node of an earlier version leaves the copies behind.
-    split = (each for each in links if not to_old and _was_split(shared, each))
-    return [replace(copy, value=None) for each in split for copy in _list_copies(shared, each)]
+    return []
 
 
 def list_doubtful_names(shared: SharedState) -> list[str]:
     """The names that `correct_links` may have left unfinished before a restart."""
     upgrades = upgrades_of(shared)
-    new = (
-        name for name, links in upgrades.by_newer.items() if links[1:] or _was_split(shared, links[0])
-    )
-    return [*new, *(name for name, links in upgrades.by_older.items() if links[1:])]
+    return [
+        name for name, links in (*upgrades.by_newer.items(), *upgrades.by_older.items()) if links[1:]
+    ]
 
 
 def _find_latest_name(old: str, new: str, known: Knowledge) -> str:
@@ -135,21 +130,10 @@ def _make_link(shared: SharedState, old: str, new: str) -> list[Decision]:
         kinds.UPGRADED.change(new, old, value=__version__),
         kinds.MERGE.change(old, new, value=True),
     ]
-    # An earlier version reads the mute and the decline of the smallest name, which is a pattern's if there is one.
-    if not is_pattern(whole := canonical(shared, old)):
-        if mute := shared.read(kinds.MUTE, whole):
-            changes.append(kinds.MUTE.change(new, value=mute))
-        for repository in sorted(list_repositories(shared, joined(shared, whole))):
-            if reason := shared.read(kinds.SUPPRESS, whole, repository):
-                changes.append(kinds.SUPPRESS.change(new, repository, value=reason))
+    # Each name of a merged error stores the mute that is in force, except for the members of a pattern.
+    if not is_pattern(whole := canonical(shared, old)) and (mute := shared.read(kinds.MUTE, whole)):
+        changes.append(kinds.MUTE.change(new, value=mute))
     return [Decision(*each, 1, AUTOMATIC) for each in changes]
-
-
-def _list_copies(shared: SharedState, link: Link) -> list[Decision]:
-    repositories = sorted(list_repositories(shared, joined(shared, link.older)))
-    declines = (shared.find(kinds.SUPPRESS, link.newer, each) for each in repositories)
-    found = filter(None, (shared.find(kinds.MUTE, link.newer), *declines))
-    return [each for each in found if each.value and is_automatic(each)]
 
 
 def _choose_old_name(names: Collection[str], known: Knowledge) -> str:

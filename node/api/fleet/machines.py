@@ -15,7 +15,7 @@ from aggregator import __version__
 from aggregator.base.reason import Reason
 from aggregator.base.text import rfc3339
 from aggregator.cluster.absence import Absence
-from aggregator.cluster.features import FEATURES, find_missing
+from aggregator.cluster.features import FEATURES
 from aggregator.cluster.messages import Presence
 from aggregator.state import machine_name
 from node.api.issues.obstacles import ABSENT
@@ -121,7 +121,7 @@ class MemberList:
             listens=listens,
             former=bool(absence and absence.former and not link and not refused),
             features=presence.features if presence else [],
-            outdated=bool(refused or (presence and find_missing(presence.features))),
+            outdated=bool(refused),
         )
 
     def _leader_of(self, repository: str, obstacles: Sequence[Obstacle]) -> Leading:

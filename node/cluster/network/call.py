@@ -3,8 +3,8 @@
 A name may stand for several machines, and some of them may be dead, frozen or busy. So a call tries them in random
 order, starts the next when one fails or is slow, and keeps the first that completes its handshake.
 
-In multistream-select, the caller proposes `PROTOCOL` in place of `/noise`; a node before 0.3.0 answers `na`. After the
-byte `HAS_PLACE`, the caller begins libp2p's Noise handshake. Frames run directly on that session, without yamux.
+In multistream-select, the caller proposes `PROTOCOL` in place of `/noise`. After the byte `HAS_PLACE`, the caller
+begins libp2p's Noise handshake. Frames run directly on that session, without yamux.
 """
 
 import random
@@ -144,7 +144,7 @@ class _Dial:
     async def _shake_hands(self, tcp: trio.SocketStream) -> tuple[NoiseStream, str]:
         address, private = self._address, PrivateStream(tcp, self._psk)
         if not await private.select(self._protocol):
-            raise NetworkError(f"the node at {address} is too old for light nodes: upgrade it")
+            raise NetworkError(f"the node at {address} does not offer {self._protocol}")
         if self._protocol == PROTOCOL and await private.read(1) != HAS_PLACE:
             raise NetworkError(f"the node at {address} {CROWDED}")
         stream = NoiseStream(private)

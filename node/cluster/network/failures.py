@@ -34,10 +34,7 @@ def explain_failure(error: BaseException, address: str, *, listens: bool = False
             f"the cause may be {obstacle}, a slow network, or a machine that is down or overloaded"
         )
     if "MuxerUpgradeFailure" in names:  # This is the last step, after both sides have shown their keys.
-        return (
-            f"{address} accepted the network key, but ended the handshake, which may have timed out there; "
-            "if the network is slow, upgrade that node"
-        )
+        return f"{address} accepted the network key, but ended the handshake, which may have timed out there"
     is_connected = listens or find(ConnectionResetError, BrokenPipeError)
     if not is_connected and (failure := find(OSError)):
         return f"{address} cannot be reached: {failure}"

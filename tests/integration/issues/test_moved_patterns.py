@@ -80,7 +80,7 @@ async def test_pattern_survives_several_moves_a_renamed_caller_and_the_loss_of_i
     for number, module in enumerate(["billing", "money", "cards", "bank", "till"], 1):
         assert await node.deploy(f"1.{number}", 2, module) == {old}
     assert await node.deploy("2.0", 2, "till", view="settle") == {old}
-    # A node of 0.33.0 withdraws a merge if a pattern is the larger name in two of them.
+    # As on a node of 0.37.0, each copy is linked to the smallest name, so no name is the larger one twice.
     copies = list_copies(node.known.shared, old)
     larger = [b for _, b in node.known.shared.subjects(kinds.MERGE) if b in copies]
     assert (len(copies), len(larger), len(set(larger))) == (7, 6, 6)

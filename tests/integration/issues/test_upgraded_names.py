@@ -132,9 +132,7 @@ async def test_renamed_error_keeps_its_issue_and_decisions(node, state, old):
     assert ("regression" in node.told) == is_back
     (service,) = verdict.services
     assert (verdict.passed, service.new.errors, service.links) == (not is_back, [], [])
-    # Earlier versions may read these under the new name.
     assert bool(shared.read(kinds.MUTE, NEW)) == (state == "muted")
-    assert bool(shared.read(kinds.SUPPRESS, NEW, OLD)) == (state == "declined")
 
 
 async def test_both_names_share_one_threshold_and_one_row_with_the_new_title(node):
@@ -154,17 +152,13 @@ async def test_both_names_share_one_threshold_and_one_row_with_the_new_title(nod
 
 
 @pytest.mark.parametrize("state", ["muted", "declined"])
-@pytest.mark.parametrize("is_on_older_node", [False, True])
-async def test_split_ends_the_link_and_its_copies_for_good(node, state, is_on_older_node):
+async def test_split_ends_the_link_and_its_copies_for_good(node, state):
     await node.send_as(SMALL)
     await node.bring_into(state, SMALL)
     await node.send_as(MIDDLE, count=1)
     await node.upgrade()
     await node.deploy("1.1")
-    if is_on_older_node:
-        await node.state.merge([], [Decision(*kinds.MERGE.change(SMALL, NEW, value=None), 2, "older")])
-    else:
-        await node.order("split", NEW)
+    await node.order("split", NEW)
     await node.upgrade()
     await node.file()
 

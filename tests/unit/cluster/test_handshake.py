@@ -104,10 +104,10 @@ def say_hello(there: Replica, chain: Member, version: str) -> Member | Refusal:
 
 def test_old_node_is_refused_without_using_up_its_invitation_and_joins_after_its_upgrade() -> None:
     alice = founder()
-    refusal = Refusal(Reason.OTHER_PROTOCOL, "its version 0.28.0 is too old")
-    assert say_hello(alice, asking("bob"), "0.28.0") == refusal
+    refusal = Refusal(Reason.OTHER_PROTOCOL, "its version 0.36.0 is too old")
+    assert say_hello(alice, asking("bob"), "0.36.0") == refusal
     assert not alice.roster.is_used_up(invitation())
-    assert isinstance(say_hello(alice, asking("bob"), "0.29.0"), Member)
+    assert isinstance(say_hello(alice, asking("bob"), "0.37.0"), Member)
 
 
 def test_old_member_is_refused_but_known_and_a_ban_is_the_more_important_reason() -> None:
@@ -116,11 +116,6 @@ def test_old_member_is_refused_but_known_and_a_ban_is_the_more_important_reason(
     assert alice.is_member(bob.peer)
     alice.state.put_decision(ban(bob.peer, int(NOW) + 1))
     assert say_hello(alice, bob, "0.25.0").reason is Reason.BANNED
-
-
-def test_hello_has_the_fields_by_which_0_29_0_recognises_a_current_node() -> None:
-    sent = msgspec.msgpack.decode(msgspec.msgpack.encode(Hello(b"", "1", LENGTH)))
-    assert (sent["protocol"], sent["sync"], sent["takes_light"]) == (1, 2, True)
 
 
 def test_chains_of_a_stranger_are_not_stored() -> None:

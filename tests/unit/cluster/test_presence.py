@@ -131,9 +131,9 @@ def test_after_a_sleep_a_node_syncs_again_with_a_comparison_that_began_later() -
 
 
 def test_only_a_release_before_the_oldest_one_is_too_old() -> None:
-    assert all(map(is_too_old, ["0.1.0", "0.9.0", "0.28.7"]))
+    assert all(map(is_too_old, ["0.1.0", "0.9.0", "0.36.7"]))
     assert not any(
-        map(is_too_old, [__version__, "0.29.0", "0.100.0", "1.0.0", "javascript", "9" * 9000])
+        map(is_too_old, [__version__, "0.37.0", "0.100.0", "1.0.0", "javascript", "9" * 9000])
     )
 
 

@@ -11,11 +11,10 @@ from aggregator.counts.affected import pack
 from aggregator.github.calls import CreateIssue
 from aggregator.issues.due.allowance import CRITICAL, Created, name_limit
 from aggregator.issues.due.schedule import Waiting, in_turns
-from aggregator.issues.task import Caps, Outcome
+from aggregator.issues.task import Caps
 from aggregator.pulls.proposing.choose import choose
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature.s1 import sign
-from node.api.issues.filers import View, _check, _for_older_nodes, _gather
 from node.config.fleet import combine
 from node.config.live import caps_of
 from node.config.load import load
@@ -132,13 +131,6 @@ def test_only_limits_that_nobody_has_set_are_divided(tmp_path: Path) -> None:
     ]:
         path.write_text(text)
         assert caps_of(combine(load(path, environment), fleet)).share == share
-
-
-def test_older_node_hears_of_a_limit_that_it_knows() -> None:
-    outcome = Outcome(name(1), "acme/app", "waiting", Reason.SHARE_REACHED)
-    sent = _gather([*_for_older_nodes([outcome]), outcome])
-    assert [each.reason for each in sent] == ["CAP_REACHED", "SHARE_REACHED"]
-    assert list(_check(View(b"", outcomes=sent)).outcomes.values()) == [outcome]
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ class Job:
     def __init__(self, step=HOUR // 2, **plan):
         self.plan, self.step, self.now = plan, step, START
         self.job, self.error, self.machines = ScheduledJob("db", "backup", ""), None, {}
-        self.silent, self.left, self.complete_since = set(), {}, 0
+        self.silent, self.left = set(), {}
         self.history = [()]  # each change of the machines that the error names
 
     def run(self, *names, **fields):
@@ -58,9 +58,7 @@ class Job:
         for each in self._list():
             if self.now > each.deadline and each.name not in self.silent:
                 self.machines[each.name] = max(each, each._replace(state=MachineState.ALIVE))
-        verdicts = judge_machines(
-            self.job, self._list(), self.now, self.complete_since, lambda name: self.left.get(name, 0)
-        )
+        verdicts = judge_machines(self.job, self._list(), self.now, lambda name: self.left.get(name, 0))
         self.machines |= {each.name: each for each in finish(verdicts)}
         if entry := update_error(self.job, self._list(), self.error, self.now):
             self.error = entry
@@ -215,15 +213,6 @@ def test_removed_job_forgets_its_machines():
     job.job = without_watch(job.job, job.now)
     job.repeat(4, "a")
     assert job.history == [(), ("b",), ()]
-
-
-def test_run_that_an_older_node_may_have_taken_is_not_missed():
-    job = Job(every="1d")
-    job.repeat(3, "a", "b")
-    job.complete_since = job.now + 60
-    job.repeat(1, "a")
-    job.repeat(2, "a", "b")
-    assert job.history == [()]
 
 
 def test_starts_repeats_and_late_check_ins_change_nothing():

@@ -59,7 +59,6 @@ async def test_only_mere_repeats_wait_longer_than_a_minute(
 
 async def test_new_error_check_in_and_stop_do_not_wait_for_the_pause(autojump_clock, make_fleet):
     fleet = ask_for_pause(make_fleet(), 300)
-    fleet.nodes[0].receipt["checked_in"] = True
     async with fleet.running() as sender:
         for number in (1, 2):
             await fleet.report(1, number + 1)

@@ -128,13 +128,13 @@ async def test_silent_caller_loses_its_place(tmp_path, monkeypatch, limit):
 
 async def test_failed_dial_names_its_cause(tmp_path):
     async with fleet_in(tmp_path) as fleet:
-        alice, old = await start_full(fleet), await fleet.start("old")
+        alice, bob = await start_full(fleet), await fleet.start("bob")  # Bob takes no calls.
         resolve_to([])
         for address, options, reason in [
-            (address_of(old), {}, "too old for light nodes"),
+            (address_of(bob), {}, "does not offer /error-aggregator/light/1"),
             (address_of(alice), {"psk": OTHER_PSK}, "different network key"),
             (address_of(alice), {"timeout": 0}, "no answer"),
-            (f"{address_of(alice)}/p2p/{old.peer_id}", {}, "another node answers"),
+            (f"{address_of(alice)}/p2p/{bob.peer_id}", {}, "another node answers"),
             (f"/ip4/127.0.0.2/tcp/{port_of(alice)}", {}, "nothing is listening"),
             (f"/dns/fleet.test/tcp/{port_of(alice)}", {}, "cannot resolve the name fleet.test"),
             ("fleet.test", {}, "not a node address"),

@@ -1,12 +1,13 @@
 """A node of any release as a process, with a clock that the caller sets, and the errors of the fixtures."""
 
-import subprocess
+import re
 import sys
 import time
 from pathlib import Path
 
 import httpx
 
+from tests import forked
 from tests.fleet.harness import PATIENCE, ROOT, environment_in, interval_without_ticks
 from tests.fleet.shop import eventually
 from tests.sender import Sender, error, new_session, numbered
@@ -30,16 +31,7 @@ write_interval = "1ms"
 [network]
 listen = ["/ip4/127.0.0.1/tcp/{port}"]
 """
-NODE = """
-import contextlib, importlib, sys, time
-from node import __main__, clock
-clock.SystemClock.now = lambda self: time.time() + float(sys.argv[1])
-for name in ("node.roles.full", "node.app", "node.daemon"):
-    with contextlib.suppress(ImportError):
-        importlib.import_module(name).EXPIRE_EVERY = 0.5
-        break
-sys.exit(__main__.main(["--config", "config.toml"]))
-"""
+NODE = Path(__file__).with_name("skewed_node.py")
 ROLES = "filed shared muted merged absorbed forgotten declined refiled rare waiting earlier".split()  # noqa: SIM905
 ERRORS = {role: error(number, service="shop") for number, role in enumerate(ROLES)}
 ERRORS["missing"] = {"type": "ModuleNotFoundError", "message": "No module named 'yaml'"}
@@ -67,9 +59,12 @@ class Machine:
 
     def __enter__(self):
         with (self.directory / "log").open("w") as log:
-            command = [self.interpreter, "-c", NODE, str(self.skew)]
-            self._process = subprocess.Popen(
-                command, cwd=self.directory, env=self.environment, stderr=log
+            # An earlier release does not have the package `tests` on its path.
+            is_today = self.environment["PYTHONPATH"] == str(ROOT)
+            program = ("-m", "tests.upgrade.skewed_node") if is_today else ("-P", NODE)
+            command = [self.interpreter, *program, str(self.skew)]
+            self._process = forked.start(
+                command, cwd=self.directory, env=self.environment, stdout=log, stderr=log
             )
         try:
             self.wait(lambda: "node started" in self.log() or self._process.poll() is not None, "start")
@@ -80,7 +75,14 @@ class Machine:
         return self
 
     def __exit__(self, *_):
+        self.stop()
+
+    def stop(self):
         self._process.terminate()
+        self._process.wait(PATIENCE)
+
+    def kill(self):
+        self._process.kill()
         self._process.wait(PATIENCE)
 
     def log(self):
@@ -90,14 +92,9 @@ class Machine:
         return eventually(look, what, shown=self.log)
 
     def python(self, *arguments, given="", wrapper=()):
-        done = subprocess.run(
-            [*wrapper, self.interpreter, *arguments],
-            cwd=self.directory,
-            env=self.environment,
-            input=given,
-            capture_output=True,
-            text=True,
-            timeout=PATIENCE,
+        command = [*wrapper, self.interpreter, *arguments]
+        done = forked.run(
+            command, cwd=self.directory, env=self.environment, given=given, timeout=PATIENCE
         )
         assert done.returncode == 0, done.stderr
         return done.stdout
@@ -123,3 +120,9 @@ class Machine:
             assert sender.answers_to(len(records))[-1]["ack"] == len(records)
         finally:
             sender.close()
+
+
+def point_at(machine, other):
+    """The ports in the fixture may belong to any program now."""
+    for path in machine.state.glob("*.json"):
+        path.write_text(re.sub(r"/ip4/127\.0\.0\.1/tcp/\d+", other.address, path.read_text()))

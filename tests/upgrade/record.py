@@ -7,6 +7,7 @@ Three machines form a fleet on loopback, count errors and file them on the GitHu
 keys, bans the third machine and makes decisions. The archive has the files of the first two machines, and of a light
 node. The JSON file has what the first one showed, and what GitHub held. The keys in the archive protect nothing.
 The archive also has the database of `fixer`, a machine outside the fleet whose coding agent could not reach its model.
+`unfinished.py` adds the files of a second fleet, which has stopped with unfinished work.
 """
 
 import json
@@ -33,6 +34,7 @@ from tests.integration.standin import started
 from tests.refactorings import make_failure
 from tests.releases import unpack_release
 from tests.sender import error
+from tests.upgrade import unfinished
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
 from tests.upgrade.programs import (
     BOOT,
@@ -50,6 +52,7 @@ from tests.upgrade.stored import (
     BEFORE_0_18,
     BEFORE_0_25,
     BEFORE_0_29,
+    BEFORE_0_37,
     FIRST_RELEASES,
 )
 
@@ -708,6 +711,8 @@ def record(checkout, stack):
         shown["months"] = read_months(first)
     if release not in BEFORE_0_29:
         shown["absence"] = absence
+    if release not in BEFORE_0_37:
+        shown["unfinished"] = unfinished.leave_work(home, hub, checkout, stack, read_decisions)
     if release not in BEFORE_0_18:
         fill_spool_of_0_18(first)
     first.python("-c", SPOOL, wrapper=isolate(first, BOOT))
@@ -715,7 +720,8 @@ def record(checkout, stack):
     text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
     (FIXTURES / f"{release}.json").write_text(text + "\n")
     with tarfile.open(FIXTURES / f"{release}.tar.gz", "w:gz") as archive:
-        for name in ("first/state", "first/spool", "first/backup", "second/state", "worker/state"):
+        folders = "first/state", "first/spool", "first/backup", "second/state", "worker/state"
+        for name in (*folders, *unfinished.FOLDERS):
             if (home / name).exists():
                 archive.add(home / name, name, filter=without_owner)
         if release not in BEFORE_0_29:

@@ -15,12 +15,14 @@ BEFORE_0_13 = (*BEFORE_0_9, "4f0f847")
 BEFORE_0_18 = (*BEFORE_0_13, "0e419dd")
 BEFORE_0_25 = (*BEFORE_0_18, "79bb508")
 BEFORE_0_29 = (*BEFORE_0_25, "88f5eb5")
+BEFORE_0_37 = (*BEFORE_0_29, "c99da51")
 SINCE_0_4 = [release for release in RELEASES if release not in BEFORE_0_4]
 SINCE_0_9 = [release for release in RELEASES if release not in BEFORE_0_9]
 SINCE_0_13 = [release for release in RELEASES if release not in BEFORE_0_13]
 SINCE_0_18 = [release for release in RELEASES if release not in BEFORE_0_18]
 SINCE_0_25 = [release for release in RELEASES if release not in BEFORE_0_25]
 SINCE_0_29 = [release for release in RELEASES if release not in BEFORE_0_29]
+SINCE_0_37 = [release for release in RELEASES if release not in BEFORE_0_37]
 
 
 def unpack(release, directory):

@@ -12,7 +12,7 @@ from tests.upgrade.machine import FIXTURES
 from tests.upgrade.stored import SINCE_0_18
 
 # 7725e72 writes the same bytes as 0065cf7.
-RELEASES = ("125679b", "0065cf7", "4f0f847", "0e419dd", "79bb508", "88f5eb5", "c99da51")
+RELEASES = ("125679b", "0065cf7", "4f0f847", "0e419dd", "79bb508", "88f5eb5", "c99da51", "2620de2")
 CASES = [
     (release, name)
     for release in RELEASES

@@ -19,7 +19,7 @@ from aggregator.state import Decision, SharedState, is_valid_decision
 from node.cli.running.doctor import findings_text
 from node.identity import load
 from node.ops.doctor.machine import check_database
-from node.store import StoreError, database
+from node.store import StoreError, database, derived
 from node.store.count_tables import read_pages
 from node.store.database import open_writer
 from node.store.month_tables import read_months
@@ -30,6 +30,7 @@ from tests.upgrade.stored import RELEASES, SINCE_0_9, unpack
 KINDS_OF_0_3 = ("rule", "pattern", "resolve", "erase", "job")
 KINDS_OF_0_4 = (*KINDS_OF_0_3, "invitation", "filer")
 KINDS_OF_0_25 = (*KINDS_OF_0_4, "warned", "labels", "runs", "continues")
+KINDS_OF_0_29 = (*KINDS_OF_0_25, "caller", "duplicate", "upgraded")
 KILLED = """
 import itertools, os, pathlib, sys
 from node.store import database
@@ -77,6 +78,7 @@ def change(path, script):
 
 def layout(path):
     with closing(open_writer(path)) as db:
+        derived._create_table(db)  # A node adds the cache at its start, unless the file already has it.
         return {
             (kind, name): db.execute(f"PRAGMA {kind}_info({name})").fetchall()
             for kind, name in db.execute("SELECT type, name FROM sqlite_master").fetchall()
@@ -100,7 +102,8 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
         ("0e419dd", (*KINDS_OF_0_4, "warned", "labels")),
         ("79bb508", (*KINDS_OF_0_4, "warned", "labels", "runs")),
         ("88f5eb5", KINDS_OF_0_25),
-        ("c99da51", (*KINDS_OF_0_25, "caller", "duplicate", "upgraded")),
+        ("c99da51", KINDS_OF_0_29),
+        ("2620de2", (*KINDS_OF_0_29, "job-machines")),
     ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):

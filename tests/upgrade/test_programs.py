@@ -17,7 +17,7 @@ from node.store.store import read_entries, read_newest_samples
 from tests.integration.kit import FakeClock
 from tests.upgrade.machine import FIXTURES
 from tests.upgrade.programs import BOOT, ENVIRONMENT, keep_running
-from tests.upgrade.stored import SINCE_0_18, SINCE_0_25, unpack
+from tests.upgrade.stored import SINCE_0_18, SINCE_0_25, SINCE_0_37, unpack
 
 WITHOUT_BOOT_ID = {
     ("checkout", ENVIRONMENT, "2.0"),
@@ -70,6 +70,7 @@ def test_decisions_say_which_release_runs_and_which_release_it_replaced(release,
             assert each.first_start == first_start
             # These fields are stored by position, so two of them must never change places.
             names = ("last_seen", "since", "lease", "witness", "brief_runs", "follows_silence")
+            names += ("is_restart",) if release in SINCE_0_37 else ()
             assert [getattr(each.run, name) for name in names] == run
             found[service, each.name] = each.replaces, each.run.lease
     rolled_back = {("billing", "7.0"): ("", 0), ("billing", "7.1"): ("7.0", 0)}

@@ -1,7 +1,6 @@
 """Today's nodes start on the files of each release, with their clocks at the moment when that release stopped."""
 
 import json
-import re
 import time
 from contextlib import ExitStack
 from datetime import datetime
@@ -15,7 +14,7 @@ from tests.fleet.shop import Shop, eventually
 from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
-from tests.upgrade.machine import ERRORS, Machine
+from tests.upgrade.machine import ERRORS, Machine, point_at
 from tests.upgrade.programs import HOST, keep_running
 from tests.upgrade.record import (
     DUPLICATES,
@@ -38,7 +37,7 @@ from tests.upgrade.record import (
     read_web_secrets,
     sign_group,
 )
-from tests.upgrade.stored import RELEASES, SINCE_0_25, SINCE_0_29, unpack
+from tests.upgrade.stored import RELEASES, SINCE_0_25, SINCE_0_29, SINCE_0_37, unpack
 
 SAME = (
     "signature",
@@ -85,12 +84,6 @@ def restore_duplicate(shop, number, duplicate_of, closed_at):
 
     eventually(close_again, "the closing of the duplicate")
     move_clock(-move_clock(0)["offset"])
-
-
-def point_at(machine, other):
-    """The ports in the fixture may belong to any program now."""
-    for path in machine.state.glob("*.json"):
-        path.write_text(re.sub(r"/ip4/127\.0\.0\.1/tcp/\d+", other.address, path.read_text()))
 
 
 def start_fleet(stack, release, before, directory):
@@ -250,7 +243,7 @@ def read_issue_numbers(detail):
     return [(row["issue"] or {}).get("number") for row in detail["errors"]]
 
 
-def check_joins(machine, before):
+def check_joins(machine, before, version):
     """The links of an upgrade, the callers and the duplicate stay joined, and what a person has split stays apart."""
     renamed, callers = read_renamed(machine, before["old_names"]), read_callers(machine)
     old_pairs = before["renamed"]
@@ -261,7 +254,7 @@ def check_joins(machine, before):
     versions = {
         role: [link["since_version"] for link in new["links"]] for role, (_, new) in renamed.items()
     }
-    assert versions == {"filed": ["0.29.0"], "muted": ["0.29.0"], "split": []}
+    assert versions == {"filed": [version], "muted": [version], "split": []}
 
     check_errors(machine, before["callers"] | before["duplicates"])
     for page, old in before["callers"].items():
@@ -312,7 +305,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
 
         first.report(ERRORS["rare"], session=SESSION)  # the old release has counted this record
         waiting = before["details"].pop("waiting")["errors"][0]  # it may get its issue at any moment
-        name_separated_caller(before)
+        if release not in SINCE_0_37:
+            name_separated_caller(before)
         check_errors(first, before["details"])
         check_list(
             first, [row for row in before.get("errors", []) if row["signature"] != waiting["signature"]]
@@ -335,7 +329,7 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
             assert read_web_secrets(first) == before["web"]
             assert first.cli("config", "get", "notify.digest").strip() == "weekly"
         if release in SINCE_0_29:
-            check_joins(first, before)
+            check_joins(first, before, "0.37.0" if release in SINCE_0_37 else "0.29.0")
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(

@@ -10,6 +10,7 @@ ROOT = Path(__file__).parents[2]
 PATIENT = Path(__file__).parent / "patient"
 SEALED = Path(__file__).parent / "sealed"
 SECONDS = 120  # seconds until the test ends a program that hangs
+PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
 
 
 def environment(folder: Path, **variables: str) -> dict[str, str]:
@@ -23,26 +24,31 @@ def environment(folder: Path, **variables: str) -> dict[str, str]:
 
 
 def start(
-    folder: Path, code: str, *options: str, patient: bool = True, **variables: str
+    folder: Path,
+    code: str,
+    *options: str,
+    patient: bool = True,
+    launch=subprocess.Popen,
+    **variables: str,
 ) -> subprocess.Popen[str]:
     """Start the program `code`. `patient`: at its end it waits longer for the node, because the machine may be busy."""
     script = folder / "program.py"
     script.write_text(textwrap.dedent(code))
     found = {"PYTHONPATH": f"{PATIENT}:{ROOT}"} if patient else {}
-    return subprocess.Popen(
-        [sys.executable, *options, str(script)], env=environment(folder, **found, **variables), text=True,
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-    )  # fmt: skip
+    command = [sys.executable, *options, str(script)]
+    return launch(command, env=environment(folder, **found, **variables), **PIPES)
 
 
-def run(
-    folder: Path, code: str, *options: str, patient: bool = True, **variables: str
-) -> subprocess.CompletedProcess[str]:
-    """Run the program `code` until its end."""
-    with start(folder, code, *options, patient=patient, **variables) as process:
-        try:
-            out, err = process.communicate(timeout=SECONDS)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            raise
-        return subprocess.CompletedProcess(process.args, process.returncode, out, err)
+def run(folder: Path, code: str, *options: str, **settings) -> subprocess.CompletedProcess[str]:
+    """Run the program `code` until its end. The arguments are the same as for `start`."""
+    with start(folder, code, *options, **settings) as process:
+        return finish(process)
+
+
+def finish(process: subprocess.Popen[str], given: str = "") -> subprocess.CompletedProcess[str]:
+    try:
+        out, err = process.communicate(given, timeout=SECONDS)
+    except subprocess.TimeoutExpired:
+        process.kill()
+        raise
+    return subprocess.CompletedProcess(process.args, process.returncode, out, err)

@@ -3,8 +3,8 @@
 import textwrap
 from collections import Counter
 
+from tests.integration import forked_programs, programs
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run
 
 HEAD = """
 import logging, sys, traceback, aggregator
@@ -15,11 +15,16 @@ def weigh():
 """
 
 
-def report(folder, code, options="", **variables):
+def report(folder, code, options="", *, run=forked_programs.run, **variables):
     """The records of a program that runs `code` after `HEAD`."""
     with FakeNode(folder / "ingest.sock") as node:
         run(folder, HEAD.format(options) + textwrap.dedent(code), **variables)
     return node.records
+
+
+def report_unforked(folder, code, options="", **variables):
+    """The same as `report`, in a new interpreter that loads the library itself."""
+    return report(folder, code, options, run=programs.run, **variables)
 
 
 def count(records):

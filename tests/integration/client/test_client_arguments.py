@@ -6,7 +6,7 @@ import pytest
 from aggregator.records.record import ErrorRecord, complete
 from aggregator.signature import sign
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 LOOP = """
 def label(): dict()["caption"]

@@ -4,7 +4,7 @@ import pytest
 
 from aggregator.client.settings import Settings
 from tests.integration.fake_node import FakeNode, read_spool
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 # The sender thread starts only at the end, as if the program were too fast for it.
 BURST = """

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.integration import programs
-from tests.integration.client.reports import count, report
+from tests.integration.client.reports import count, report_unforked
 from tests.integration.fake_node import FakeNode
 
 PROGRAM = """
@@ -107,7 +107,7 @@ def test_child_of_a_fork_without_hooks_takes_no_lock_of_its_parent(tmp_path, fir
         {first_call}
         log.error("the child has failed")
     """
-    assert count(report(tmp_path, code)) == {"the child has failed": 1}
+    assert count(report_unforked(tmp_path, code)) == {"the child has failed": 1}
 
 
 @pytest.mark.long
@@ -129,4 +129,4 @@ def test_child_reports_a_hang_although_its_parent_was_reading_stacks(tmp_path):
             while not aggregator.statistics()["captured"]:
                 time.sleep(0.05)
     """
-    assert count(report(tmp_path, code)) == {"Hang": 1}
+    assert count(report_unforked(tmp_path, code)) == {"Hang": 1}

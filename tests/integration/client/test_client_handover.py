@@ -4,7 +4,7 @@ import pytest
 
 from aggregator.client.handover import WaitBudget
 from tests.integration.fake_node import FakeNode, read_spool
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 KILLED = """
 import logging, os, aggregator, aggregator.client.handover as handover

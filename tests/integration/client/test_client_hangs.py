@@ -16,7 +16,8 @@ from aggregator.records.traceback_text import trace
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import SECONDS, run, start
+from tests.integration.forked_programs import run, start
+from tests.integration.programs import SECONDS
 
 # `outlast` waits until a new block with the given limit is reported. By then, an earlier block would have been, too.
 HEAD = """

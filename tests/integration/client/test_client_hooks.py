@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration import programs
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import SECONDS, run, start
+from tests.integration.forked_programs import run, start
+from tests.integration.programs import SECONDS
 
 NOTICE = "An error occurred and has been automatically reported"
 FAILING = """
@@ -40,8 +42,8 @@ def installed(code: str) -> str:
 def test_failing_program_is_reported_and_ends_as_without_the_client(
     tmp_path: Path, node: FakeNode
 ) -> None:
-    bare = run(tmp_path, FAILING)
-    ours = run(tmp_path, installed(FAILING))
+    bare = programs.run(tmp_path, FAILING)
+    ours = programs.run(tmp_path, installed(FAILING))
     (record,) = node.wait_records(1)
     assert (ours.returncode, ours.stdout, without_notice(ours.stderr)) == (1, "", bare.stderr)
     assert (record["type"], record["message"], record["ended"]) == ("ValueError", "boom", True)
@@ -78,9 +80,9 @@ def test_there_is_no_notice_if_the_node_does_not_accept_the_report(
 @pytest.mark.long
 @pytest.mark.parametrize("form", ["import aggregator", "import aggregator; aggregator.install()"])
 def test_without_install_the_library_does_nothing(tmp_path: Path, node: FakeNode, form: str) -> None:
-    bare = run(tmp_path, FAILING)
+    bare = programs.run(tmp_path, FAILING)
     code = FAILING.replace("\n", f"{form}\n", 1)
-    ours = run(tmp_path, code, AGGREGATOR_DISABLED="1" if "install" in form else "")
+    ours = programs.run(tmp_path, code, AGGREGATOR_DISABLED="1" if "install" in form else "")
     assert (ours.returncode, ours.stdout, ours.stderr) == (bare.returncode, bare.stdout, bare.stderr)
     assert node.connections == 0
     assert not (tmp_path / "spool").exists()
@@ -266,7 +268,7 @@ def test_errors_after_our_own_end_are_sent(tmp_path: Path, node: FakeNode) -> No
 def test_the_sender_stays_a_thread_if_gevent_replaces_threads_after_the_import(
     tmp_path: Path, node: FakeNode
 ) -> None:
-    done = run(tmp_path, """
+    done = programs.run(tmp_path, """
         import _thread, aggregator
         aggregator.install()
         _thread.start_new_thread = None
@@ -293,7 +295,7 @@ def test_a_closed_connection_does_not_kill_the_program(tmp_path: Path, node: Fak
 
 @pytest.mark.long
 def test_only_the_standard_library_is_needed(tmp_path: Path, node: FakeNode) -> None:
-    done = run(tmp_path, """
+    done = programs.run(tmp_path, """
         import sys
         class Blocker:
             def find_spec(self, name, path=None, target=None):
@@ -315,4 +317,4 @@ def test_only_the_standard_library_is_needed(tmp_path: Path, node: FakeNode) -> 
 @pytest.mark.long
 def test_import_loads_no_other_modules(tmp_path: Path) -> None:
     code = "import sys; before = set(sys.modules); import aggregator; print(sorted(set(sys.modules) - before))"
-    assert run(tmp_path, code).stdout == "['aggregator']\n"
+    assert programs.run(tmp_path, code).stdout == "['aggregator']\n"

@@ -1,12 +1,12 @@
 """A caller's mistake is not a bug, and the program can name further exceptions that are none."""
 
-import subprocess
 import sys
 
 import pytest
 
 from tests.integration.client.reports import HEAD, count, report
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import run_command
 from tests.integration.programs import environment
 
 HANG_UP = """
@@ -184,5 +184,5 @@ def test_exec_does_not_report_a_listed_exception_that_ends_the_program(tmp_path)
     (tmp_path / "job.py").write_text(HEAD.format(", ignore=[KeyError]") + "weigh()")
     command = [sys.executable, "-m", "aggregator", "exec", "--", sys.executable, tmp_path / "job.py"]
     with FakeNode(tmp_path / "ingest.sock") as node:
-        done = subprocess.run(command, env=environment(tmp_path), capture_output=True, text=True)
+        done = run_command(command, env=environment(tmp_path))
     assert (done.returncode, "KeyError" in done.stderr, node.records) == (1, True, [])

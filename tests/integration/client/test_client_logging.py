@@ -17,7 +17,7 @@ from aggregator.client import api, client
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import sign
 from tests.integration.fake_node import PATIENCE, FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 logger = logging.getLogger("shop")
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.fake_node import PATIENCE, FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 Play = Callable[..., dict[str, list[str]]]
 

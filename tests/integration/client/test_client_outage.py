@@ -18,8 +18,9 @@ from aggregator.client import api, connection, outbox, queue, spool, transport, 
 from aggregator.client.counters import NO_ROOM
 from aggregator.client.spool import Spool
 from aggregator.client.transport import ERRORS_BEFORE_DROP
+from tests.integration import programs
 from tests.integration.fake_node import PATIENCE, FakeNode, read_spool
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 
 @pytest.fixture
@@ -82,7 +83,11 @@ def assert_exactly(node: FakeNode, count: int) -> None:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("client")
-def test_acknowledged_errors_are_counted_and_removed(tmp_path: Path, node: FakeNode) -> None:
+def test_acknowledged_errors_are_counted_and_removed(
+    tmp_path: Path, node: FakeNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # A sender that starts late would fill its memory before it connects, and would then use the spool.
+    monkeypatch.setattr(outbox, "MEMORY_BYTES", 64 * 1024 * 1024)
     report(0, 300)
     assert aggregator.flush(PATIENCE)
     assert_exactly(node, 300)
@@ -477,7 +482,7 @@ def test_a_link_in_the_spool_directory_is_not_followed(
 def test_a_program_that_closes_all_descriptors_keeps_its_files_clean(
     tmp_path: Path, node: FakeNode
 ) -> None:
-    run(tmp_path, f"""
+    programs.run(tmp_path, f"""
         import os, aggregator
         aggregator.install()
         aggregator.report("message 0")

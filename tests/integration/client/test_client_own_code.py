@@ -12,7 +12,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from tests.integration.client.reports import report
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 LOCAL = {"url": "file:///src/depot", "dir_info": {}}
 

@@ -1,5 +1,6 @@
 """A framework replaces `sys.excepthook`, or prints the exception itself."""
 
+import shlex
 import sys
 
 import msgspec
@@ -12,8 +13,8 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from node.clock import SystemClock
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import run, shell_python
 from tests.integration.kit import ingesting
-from tests.integration.programs import run
 
 HEAD = """
 import io, logging, os, sys, traceback, aggregator
@@ -30,7 +31,7 @@ def report(folder, code, options="", under_exec=False):
     code = HEAD.format(options) + code
     if under_exec:
         (folder / "mill.py").write_text(code)
-        command = [sys.executable, str(folder / "mill.py")]
+        command = [*shlex.split(shell_python()), str(folder / "mill.py")]
         code = f"import sys; from aggregator.reporters.exec.command import run; sys.exit(run({command}))"
     with FakeNode(folder / "ingest.sock") as node:
         run(folder, code, TMPDIR=str(folder))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.client.reports import HEAD, count, report
+from tests.integration.client.reports import HEAD, count, report_unforked
 from tests.integration.programs import run
 
 # Like Temporal, this replaces `sys.modules` and forbids `open` while a workflow runs.
@@ -29,7 +29,7 @@ sys.modules = Modules.orig
 
 @pytest.mark.long
 def test_workflow_reports_through_the_client_of_its_process(tmp_path):
-    records = report(tmp_path, WORKFLOW)
+    records = report_unforked(tmp_path, WORKFLOW)
     assert count(records) == {"from the workflow": 1, "ValueError": 1}
     assert {each["service"] for each in records} == {"shop"}
 

@@ -5,7 +5,7 @@ import textwrap
 import pytest
 
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 START = """
 import asyncio, json, logging, pickle, aggregator

@@ -5,7 +5,7 @@ import textwrap
 
 import pytest
 
-from tests.integration.client.reports import HEAD, count, report
+from tests.integration.client.reports import HEAD, count, report_unforked
 from tests.integration.fake_node import read_spool
 from tests.integration.programs import run
 
@@ -35,7 +35,7 @@ def list_spooled(folder):
 
 
 def test_errors_reach_the_node_with_their_source_lines(tmp_path):
-    records = report(tmp_path, LEAK + FAILURES)
+    records = report_unforked(tmp_path, LEAK + FAILURES)
     assert count(records) == EXPECTED
     assert records[0]["exceptions"][0]["frames"][-1]["source"] == 'return dict()["grams"]'
 
@@ -52,7 +52,7 @@ def test_errors_reach_the_spool_although_a_killed_node_has_left_its_socket(tmp_p
 
 @pytest.mark.long
 def test_errors_arrive_although_the_program_takes_every_descriptor_that_becomes_free(tmp_path):
-    records = report(tmp_path, LEAK + textwrap.dedent("""
+    records = report_unforked(tmp_path, LEAK + textwrap.dedent("""
         close = os.close
         os.close = lambda fd: (close(fd), leak())
     """) + FAILURES)  # fmt: skip
@@ -61,7 +61,7 @@ def test_errors_arrive_although_the_program_takes_every_descriptor_that_becomes_
 
 @pytest.mark.long
 def test_parent_and_forked_child_each_have_their_own_spares(tmp_path):
-    records = report(tmp_path, LEAK + "leak()\nif os.fork(): os.wait()\n" + FAILURES)
+    records = report_unforked(tmp_path, LEAK + "leak()\nif os.fork(): os.wait()\n" + FAILURES)
     assert count(records) == dict.fromkeys(EXPECTED, 2)
 
 
@@ -74,7 +74,7 @@ def test_installed_package_of_the_program_is_recognised_without_a_free_descripto
     (metadata / "RECORD").write_text("depot.py,,")
     (metadata.parent / "depot.py").write_text("def store(): 1 / 0")
     code = f"sys.path.append({str(metadata.parent)!r})\nimport depot\nleak()\ndepot.store()"
-    (record,) = report(tmp_path, LEAK + code)
+    (record,) = report_unforked(tmp_path, LEAK + code)
     assert record["exceptions"][0]["frames"][-1]["in_app"]
 
 

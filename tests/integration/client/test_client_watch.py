@@ -11,8 +11,9 @@ import aggregator
 from aggregator.base import limits
 from aggregator.client import api, client, queue
 from aggregator.client.counters import NO_ROOM
+from tests.integration import programs
 from tests.integration.fake_node import PATIENCE, FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 NOTICE = "An error occurred and has been automatically reported"
 
@@ -245,6 +246,6 @@ def test_library_prints_one_line_on_windows_and_does_nothing(tmp_path):
         with aggregator.watch():
             print(repr(aggregator.report("no flour")), aggregator.flush(), sys.excepthook is sys.__excepthook__)
     """
-    done = run(tmp_path, code)
+    done = programs.run(tmp_path, code)
     assert done.stdout == "'' True True\n"
     assert done.stderr == "error-aggregator: Windows is not supported, so no errors are reported.\n"

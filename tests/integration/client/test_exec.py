@@ -12,7 +12,7 @@ import pytest
 from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import decode_json
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run, start
+from tests.integration.forked_programs import run, start
 
 NOTICE = "An error occurred and has been automatically reported"
 

@@ -12,6 +12,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from tests.fleet.machines import wait_for
 from tests.integration.fake_node import FakeNode, read_spool
+from tests.integration.forked_programs import start_command
 from tests.integration.programs import PATIENT, ROOT, SECONDS, environment, run
 
 PYTHON = shlex.quote(sys.executable)
@@ -50,7 +51,7 @@ def start(tmp_path):
         program = f"import os\nfrom aggregator import install\n{code}\nos.kill(os.getpid(), 9)"
         (tmp_path / "worker.py").write_text(program)
         (tmp_path / "run.sh").write_text(f"{before}\n{PYTHON} worker.py\nexit $?")
-        return subprocess.Popen(
+        return start_command(
             [sys.executable, "-m", "aggregator", "exec", *options, "--", "sh", "run.sh"],
             cwd=tmp_path,
             env=environment(tmp_path, PYTHONPATH=f"{PATIENT}:{ROOT}") | variables,

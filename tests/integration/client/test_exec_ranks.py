@@ -5,8 +5,8 @@ import sys
 import pytest
 
 from aggregator.reporters.exec.ranks import find_settled
-from tests import forked
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import run_command, shell_python
 from tests.integration.programs import PATIENT, ROOT, environment
 from tests.unit import slurm_logs as slurm
 from tests.unit.output.named import sign_fields
@@ -15,9 +15,11 @@ BUG_TITLE = "OSError: no checkpoint in fit.fit"
 CRASH = "cat trace >&2; exit 1"
 LIMIT = "trap 'exit 1' TERM; kill $PPID; while :; do sleep 0.01; done"
 # Each rank has a mark that the outer `exec` cannot see, as on another host. Slurm then prints the file `end`.
+# The script replaces its first argument, `python`, so that each rank is a fork.
 SRUN = """#!/bin/sh
+shift
 for rank in 0 1; do
-    SLURM_PROCID=$rank AGGREGATOR_REPORTED=$PWD/mark "$@" ||
+    SLURM_PROCID=$rank AGGREGATOR_REPORTED=$PWD/mark {python} "$@" ||
         echo "srun: error: cn$rank: task $rank: Exited with exit code $?" >&2
 done
 cat end >&2
@@ -31,10 +33,10 @@ def run_ranks(folder, script, end=(), outer=(), **variables):
     (folder / "trace").write_text("\n".join([*slurm.trace("OSError: no checkpoint"), ""]))
     (folder / "end").write_text("\n".join([*end, ""]))
     (folder / "fit.sh").write_text(script)
-    (folder / "srun").write_text(SRUN)
+    (folder / "srun").write_text(SRUN.format(python=shell_python()))
     (folder / "srun").chmod(0o700)
     with FakeNode(folder / "ingest.sock") as node:
-        done = forked.run(
+        done = run_command(
             [*EXEC, *outer, "./srun", *EXEC, "sh", "fit.sh"],
             env=environment(folder, PYTHONPATH=f"{PATIENT}:{ROOT}", SLURM_JOB_ID="7", **variables),
             cwd=folder,

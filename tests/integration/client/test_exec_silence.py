@@ -13,6 +13,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from tests.fleet.machines import wait_for
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import start_command
 from tests.integration.programs import SECONDS, environment
 
 pytestmark = pytest.mark.long
@@ -45,7 +46,7 @@ def start(tmp_path):
         ]
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE) | outputs
         processes.append(
-            subprocess.Popen(
+            start_command(
                 command,
                 cwd=tmp_path,
                 env=environment(tmp_path),

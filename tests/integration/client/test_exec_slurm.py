@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from tests import forked
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import run_command, start_command
 from tests.integration.programs import PATIENT, ROOT, environment
 from tests.unit import slurm_logs as slurm
 from tests.unit.output.named import sign_fields
@@ -23,7 +23,7 @@ def run_job(folder, lines, ending="exit 1", launcher="sh", **variables):
     (folder / "fit.sh").write_text(f"cat log >&2\n{ending}\n")
     command = [sys.executable, "-m", "aggregator", "exec", "--", launcher, "fit.sh"]
     with FakeNode(folder / "ingest.sock") as node:
-        done = forked.run(
+        done = run_command(
             command, env=environment(folder, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables), cwd=folder
         )
     assert "could not report" not in done.stderr
@@ -109,7 +109,7 @@ def test_command_that_outlasts_its_time_limit_is_reported_once_while_it_runs(tmp
     variables = {"SLURM_JOB_ID": "7", "SLURM_JOB_END_TIME": str(int(time.time()) + 3600)}
     with (
         FakeNode(tmp_path / "ingest.sock") as node,
-        subprocess.Popen(
+        start_command(
             [sys.executable, "-c", IMPATIENT],
             env=environment(tmp_path, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables),
             cwd=tmp_path,
@@ -151,9 +151,7 @@ def test_follow_makes_one_critical_error_of_the_kills_of_each_service(tmp_path):
     with FakeNode(tmp_path / "ingest.sock") as node:
         for service, log in zip(("train", "train", "evaluate"), slurm.MEMORY, strict=False):
             command = [sys.executable, "-m", "aggregator", "follow", "--service", service]
-            subprocess.run(
-                command, input="\n".join(log), text=True, env=environment(tmp_path), check=True
-            )
+            run_command(command, given="\n".join(log), env=environment(tmp_path)).check_returncode()
     first, second, third = (sign_fields(**each).name for each in node.records)
     assert first == second != third
     assert {each["severity"] for each in node.records} == {"critical"}

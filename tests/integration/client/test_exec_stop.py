@@ -8,8 +8,8 @@ from aggregator.output.failure import read_failure
 from aggregator.output.lines import Tail
 from aggregator.reporters.exec.stop import cut_after_bug, has_failed_in_stop
 from aggregator.reporters.job import Job
-from tests import forked
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import run_command
 from tests.integration.programs import PATIENT, ROOT, environment
 from tests.unit.output.named import sign_fields
 from tests.unit.slurm_logs import trace
@@ -32,7 +32,7 @@ def stop_worker(folder, handler, *options, before="", launcher=(), **variables):
     (folder / "mill.py").write_text(WORKER.format(handler=handler, before=before))
     command = [*launcher, sys.executable, "-m", "aggregator", "exec", *options, "--"]
     with FakeNode(folder / "ingest.sock") as node:
-        done = forked.run(
+        done = run_command(
             [*command, sys.executable, "mill.py"],
             env=environment(folder, PYTHONPATH=f"{PATIENT}:{ROOT}", **variables),
             cwd=folder,

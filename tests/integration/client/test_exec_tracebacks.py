@@ -11,7 +11,8 @@ import pytest
 from aggregator.records.record import decode
 from aggregator.signature import Signed, sign
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run, start
+from tests.integration.forked_programs import run, run_command
+from tests.integration.programs import PATIENT, ROOT, environment
 
 INSTALL = """
 import os
@@ -126,11 +127,11 @@ def node(tmp_path: Path) -> Generator[FakeNode]:
 
 def sign_twice(node: FakeNode, folder: Path, *options: str) -> tuple[Signed, Signed]:
     """The names of an exception that the program reports itself, and that `aggregator exec` reads from its output."""
-    code = EXEC.format(argv=[sys.executable, *options])
-    running = [start(folder, code, WITH_LIBRARY="1"), start(folder, code)]
-    printed = [process.communicate()[1] for process in running]
+    command = [sys.executable, *options]
+    run_command(command, env=environment(folder, PYTHONPATH=f"{PATIENT}:{ROOT}", WITH_LIBRARY="1"))
+    printed = run(folder, EXEC.format(argv=command)).stderr
     one, other = [decode(msgspec.msgpack.encode(record)) for record in node.wait_records(2)]
-    assert "Traceback" in printed[1]
+    assert "Traceback" in printed
     assert len(node.records) == 2
     return sign(one), sign(other)
 

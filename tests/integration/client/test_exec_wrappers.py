@@ -1,11 +1,11 @@
 """A crash that the library has reported counts once, whatever status a wrapper makes of it."""
 
-import sys
+import shlex
 
 import pytest
 
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run, shell_python
 
 LONG = pytest.mark.long
 EXEC = "import sys; from aggregator.reporters.exec.options import execute; sys.exit(execute({!r}, use_config=None))"
@@ -20,7 +20,7 @@ FILES = {
 def list_records(folder, script):
     for name, text in FILES.items():
         (folder / name).write_text(text)
-    script = f"cd {folder}; export PYTHON={sys.executable}; {script}"
+    script = f"cd {folder}; export PYTHON={shlex.quote(shell_python())}; {script}"
     with FakeNode(folder / "ingest.sock") as node:
         assert run(folder, EXEC.format(["sh", "-c", script])).returncode > 1
     return node.records

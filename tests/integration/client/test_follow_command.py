@@ -17,6 +17,7 @@ from aggregator.reporters.follow.journal_tail import JournalTail
 from aggregator.reporters.foreign import BOOT_ID
 from tests.fleet.shop import eventually
 from tests.integration.fake_node import FakeNode
+from tests.integration.forked_programs import start_command
 from tests.integration.programs import PATIENT, ROOT, SECONDS, environment
 
 JOURNALCTL = """
@@ -64,7 +65,7 @@ class Machine:
     def start(self, *arguments, python=(), **variables):
         command = [sys.executable, *python, "-m", "aggregator", "follow", *arguments]
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        with subprocess.Popen(
+        with start_command(
             command, cwd=self.folder, env=self.variables | variables, text=True, **pipes
         ) as process:
             try:

@@ -47,7 +47,7 @@ async def run_job(tmp_path, *options, status=0, **variables):
         "sh",
         str(tmp_path / "backup.sh"),
     ]
-    environment = {"PATH": os.environ["PATH"], **places, **variables}
+    environment = forked.ENVIRONMENT | {"PATH": os.environ["PATH"], **places, **variables}
     done = await trio.to_thread.run_sync(partial(forked.run, command, env=environment, cwd=tmp_path))
     assert (done.returncode, done.stdout) == (status, "done\n"), done.stderr
     return [line for line in done.stderr.splitlines() if line.startswith("aggregator exec:")]

@@ -5,8 +5,8 @@ import pytest
 from tests.names.fixture import KINDS, ROOT, expected_names, find_names, load
 
 
-def check_names(kind, step=1):
-    numbered = list(enumerate(load(kind), 1))[::step]
+def check_names(kind):
+    numbered = list(enumerate(load(kind), 1))
     assert numbered
     found = find_names([entry for _, entry in numbered])
     changes = [
@@ -21,12 +21,8 @@ def check_names(kind, step=1):
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.long
 def test_raw_inputs_keep_their_signatures_and_groups(kind):
+    """This takes several seconds, because each of more than a thousand inputs passes through the real entrances."""
     check_names(kind)
-
-
-@pytest.mark.long
-def test_every_tenth_stack_trace_keeps_its_names():
-    check_names("trace", step=10)
 
 
 @pytest.mark.long

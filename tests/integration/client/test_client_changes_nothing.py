@@ -14,26 +14,32 @@ NOTICE = "An error occurred and has been automatically reported"
 
 def run_twice(folder, program, **variables):
     """Return the results without the library and with it."""
-    alone = run(folder, program, AGGREGATOR_DISABLED="1")
+    return run(folder, program, AGGREGATOR_DISABLED="1"), run_watched(folder, program, **variables)
+
+
+def run_watched(folder, program, **variables):
     with FakeNode(folder / "ingest.sock") as node:
         watched = run(folder, program, **variables)
     assert node.records, watched.stderr
-    return alone, watched
+    return watched
 
 
 def split_cases(output):
     return dict(case.split("\n", 1) for case in output.split("# ")[1:])
 
 
-@pytest.mark.parametrize("variables", [{}, {"WITH_VARIABLES": "1"}], ids=["default", "with_variables"])
-def test_handlers_observe_the_same_with_and_without_the_library(tmp_path, variables):
+def test_handlers_observe_the_same_with_and_without_the_library(tmp_path):
+    """This takes several seconds, because it runs about a thousand different handlers three times."""
     program = handlers.write_program()
-    alone, watched = run_twice(tmp_path, program, **variables)
-    expected, found = split_cases(alone.stdout), split_cases(watched.stdout)
+    alone = run(tmp_path, program, AGGREGATOR_DISABLED="1")
+    expected = split_cases(alone.stdout)
     assert len(expected) == program.count("\nplay("), alone.stderr
-    for name, observed in expected.items():
-        assert found.get(name) == observed, name
-    assert (watched.returncode, watched.stderr) == (alone.returncode, alone.stderr)
+    for variables in ({}, {"WITH_VARIABLES": "1"}):
+        watched = run_watched(tmp_path, program, **variables)
+        found = split_cases(watched.stdout)
+        for name, observed in expected.items():
+            assert found.get(name) == observed, (name, variables)
+        assert (watched.returncode, watched.stderr) == (alone.returncode, alone.stderr)
 
 
 @pytest.mark.parametrize(

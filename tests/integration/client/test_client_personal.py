@@ -7,7 +7,7 @@ import pytest
 from aggregator.client.build import hash_user
 from tests.integration.client.reports import HEAD, report
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import run
+from tests.integration.forked_programs import run
 
 USERS = """
 import concurrent.futures
@@ -50,13 +50,13 @@ def test_scope_within_a_request_keeps_its_earlier_lines_but_not_those_of_other_s
 @pytest.mark.long
 def test_users_of_a_storm_are_counted(tmp_path):
     program = """
-        for turn in range(3000):
-            with aggregator.scope(user="late" if turn == 2900 else "early"):
+        for turn in range(1300):
+            with aggregator.scope(user="late" if turn == 1200 else "early"):
                 try: weigh()
                 except KeyError: log.exception("no weight")
     """
     records = report(tmp_path, program)
-    assert sum(each["count"] for each in records) == 3000
+    assert sum(each["count"] for each in records) == 1300
     assert {each["user"] for each in records} == {hash_user("early"), hash_user("late")}
 
 

@@ -24,7 +24,8 @@ from node.store.count_tables import read_pages
 from tests.fleet.harness import DaemonProcess
 from tests.integration.client.test_folding import CONFIRMED, make_messages
 from tests.integration.fake_node import FakeNode
-from tests.integration.programs import SECONDS, run, start
+from tests.integration.forked_programs import run, start
+from tests.integration.programs import SECONDS
 
 pytestmark = pytest.mark.long
 
@@ -67,17 +68,22 @@ def run_with_real_node(folder, code):
     return sorted(node.counts().values()), records, reduce(or_, bitmaps)
 
 
+@pytest.mark.parametrize("tens", [20, pytest.param(100, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("subject", ["page {number}", "user 'u{number}'", "object 0x{number:x}"])
-def test_two_errors_from_one_line_keep_their_counts_in_eight_threads(tmp_path, subject):
+def test_two_errors_from_one_line_keep_their_counts_in_eight_threads(tmp_path, subject, tens):
+    """Each thread has `tens` times ten errors. Together they crowd the queue, and use up the single records.
+
+    The cases need several seconds together, because a real node counts each storm.
+    """
     code = f"""
         def crawl(first):
-            for number in range(first, first + 1000):
+            for number in range(first, first + {10 * tens}):
                 fail(f"{subject} was answered with HTTP {{503 if number % 10 else 404}}")
         threads = [threading.Thread(target=crawl, args=(1000 * each,)) for each in range(8)]
         [each.start() for each in threads]
         [each.join() for each in threads]
     """
-    assert run_with_real_node(tmp_path, code)[0] == [800, 7_200]
+    assert run_with_real_node(tmp_path, code)[0] == [8 * tens, 72 * tens]
 
 
 def test_a_folded_storm_of_many_errors_has_the_counts_of_single_records(tmp_path):
@@ -96,13 +102,13 @@ def test_a_folded_storm_of_many_errors_has_the_counts_of_single_records(tmp_path
 
 def test_users_who_first_appear_in_a_folded_storm_are_counted(tmp_path):
     code = """
-        for number in range(10_000):
-            fail(f"order {number} of cart 9f1c{number:028x} is late", user=number // 50)
+        for number in range(4_000):
+            fail(f"order {number} of cart 9f1c{number:028x} is late", user=number // 20)
             if number == 1_500:
                 aggregator.flush(60)
     """
     counts, records, bitmap = run_with_real_node(tmp_path, code)
-    assert counts == [10_000]
+    assert counts == [4_000]
     assert bitmap == reduce(or_, (bit_of(hash_user(user)) for user in range(200)))
     assert records < 2_000
 

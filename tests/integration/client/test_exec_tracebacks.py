@@ -147,6 +147,7 @@ def write_program(folder: Path, name: str, code: str) -> None:
 def test_exception_has_the_same_signature_without_the_library(
     tmp_path: Path, node: FakeNode, name: str
 ) -> None:
+    """The cases need several seconds together, because `exec` starts a new interpreter for each program."""
     write_program(tmp_path, "job.py", PROGRAMS[name])
     own, read = sign_twice(node, tmp_path, str(tmp_path / "job.py"))
     assert own == read

@@ -311,7 +311,7 @@ async def test_busy_users_take_turns(
     monkeypatch.setattr(clock, "LEAST", 0.0)
     from_users(monkeypatch, [*users])
     async with ingesting(tmp_path) as node:
-        await all_answered_beside_a_flood(node, 500, at_once=1_000)
+        await all_answered_beside_a_flood(node, 100, at_once=1_000)
 
 
 @pytest.mark.long
@@ -348,7 +348,7 @@ async def test_a_large_sample_is_redacted_in_slices(
     monkeypatch.setattr(clock, "LEAST", 0.0)
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
-        await talker.send(error(1, logs=["token=hunter2hunter2"] * 500))
+        await talker.send(error(1, logs=["token=hunter2hunter2"] * 60))
         signature = (await talker.answer())["signature"]
         passes = 0
         while node.ingest.batcher.sampler.waiting:

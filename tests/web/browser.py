@@ -2,12 +2,19 @@
 
 A test module imports all three, names them in its `__all__`, and defines the module-scoped fixture `nodes`.
 The page belongs to the first of these nodes.
+
+Tests with a browser are expensive, because each visitor opens a window, and each page has to be drawn. Pass the first
+path to `visit`, so that the test loads no page that it does not need.
 """
+
+from urllib.parse import urlsplit
 
 import pytest
 
 from tests.fleet.fleet import PATIENCE
 from tests.web.stage import chromium, web_process
+
+BLANK = "/health"  # A test that must sign in before it opens its real page visits this tiny page.
 
 
 @pytest.fixture(scope="module")
@@ -24,15 +31,20 @@ def browser(printed):
 
 @pytest.fixture
 def visit(browser, printed):
-    """Opens the page for a new visitor. No script may fail or break the security policy."""
+    """Opens a path for a new visitor. No script may fail or break the security policy.
+
+    `secret` is "address" for an operator, "read_only" for a reader, and None for a stranger.
+    """
     faults = []
 
-    def open_page(secret="address", **options):
+    def open_page(path="/", secret="address", **options):
         page = browser.new_page(base_url=printed["address"].partition("/?")[0], **options)
         page.set_default_timeout(1000 * PATIENCE)
         page.on("pageerror", lambda error: faults.append(error))
         page.on("console", lambda line: "Security Policy" in line.text and faults.append(line.text))
-        page.goto(printed.get(secret, "/"))
+        if secret:
+            path += ("&" if "?" in path else "?") + urlsplit(printed[secret]).query
+        page.goto(path)
         return page
 
     yield open_page

@@ -1,28 +1,34 @@
 """A real fleet with a month of errors, `aggregator web` in front of it, and a browser."""
 
 import json
+import os
 import shutil
-import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 
 import trio
 
 from node.store import open_store
 from node.store.light import put_light_machines
+from tests import forked
 from tests.fleet.fleet import SETTINGS, make_node, new_repository
 from tests.fleet.founding import found
 from tests.fleet.harness import PATIENCE
 from tests.integration.standin import started
 from tests.web.month import NOTABLE, WINDOW, light_machines, month
 
-# All nodes run on one machine, so each gets a host name of its own.
-NAMED = """import os, runpy
-named = os.uname_result((os.uname()[0], {!r}, *os.uname()[2:]))
-os.uname = lambda: named
-runpy.run_module("node", run_name="__main__")"""
+CHROMIUM_OPTIONS = [
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+    "--no-proxy-server",
+    # The browser saves CPU time if it emulates no GPU, and neither draws nor animates its own toolbar.
+    "--disable-gpu",
+    "--disable-software-rasterizer",
+    "--kiosk",
+    "--animation-duration-scale=0",
+]
 
 
 async def fill(directory, operations):
@@ -48,7 +54,7 @@ def shop_fleet(directory, names, threshold=20, notable=NOTABLE, pasts=()):
         nodes = [make_node(founded, hub, directory, name, settings, False, token) for name in names]
         for node in nodes:
             trio.run(fill, node.database.parent, [*operations, workers])
-            node.program = ("-c", NAMED.format(node.name))
+            node.program = ("-m", "tests.fleet.named_node")
             stack.callback(node.kill)
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: node.start(), nodes))
@@ -63,11 +69,14 @@ def command(node, *arguments):
 def web_process(node, *options):
     """Runs `aggregator web`. Yields what it prints, and its `pid`."""
     line = command(node, "web", "--listen", "0", "--json", *options)
-    with subprocess.Popen(line, env=node.environment, stdout=subprocess.PIPE, text=True) as process:
+    reading, writing = os.pipe()
+    with open(reading) as output:
+        with open(writing, "w") as stdout:
+            process = forked.start(line, env=node.environment, stdout=stdout, stderr=sys.__stderr__)
         try:
             printed = ""
             while not printed.endswith("}\n"):
-                more = process.stdout.readline()
+                more = output.readline()
                 assert more, "`aggregator web` has ended"
                 printed += more
             yield json.loads(printed) | {"pid": process.pid}
@@ -83,8 +92,11 @@ def chromium():
     path = next(filter(None, map(shutil.which, ("chromium", "google-chrome", "chromium-browser"))), None)
     assert path, "Chromium is missing: apt-get install chromium"
     with sync_playwright() as playwright:
-        rules = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"
-        browser = playwright.chromium.launch(executable_path=path, args=[rules, "--no-proxy-server"])
+        browser = playwright.chromium.launch(
+            executable_path=Path(__file__).with_name("chromium.sh"),
+            args=CHROMIUM_OPTIONS,
+            env=os.environ | {"CHROMIUM": path},
+        )
         try:
             yield browser
         finally:

@@ -12,13 +12,16 @@ from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
 from tests.fleet import javascript
 from tests.fleet.shop import eventually
-from tests.web.browser import browser, printed, visit
+from tests.web.browser import BLANK, browser, printed, visit
 from tests.web.month import NOTABLE, name_of, occurrence_of, outage
 from tests.web.stage import expect, shop_fleet, web_process
 
 __all__ = ["browser", "printed", "visit"]
 
 pytestmark = pytest.mark.long
+
+# Without `resultTypes`, axe also describes every element that passes a rule.
+AUDIT = "async () => (await axe.run({preload: false, resultTypes: ['violations']})).violations"
 
 
 @pytest.fixture(scope="module")
@@ -67,8 +70,7 @@ def test_the_tab_of_releases_leads_to_the_error_that_a_release_brought(visit):
 def test_critical_errors_stand_above_the_list_and_lead_to_the_rest(visit, nodes):
     crash = {"message": "killed", "severity": "critical", "service": "trainer9"}
     nodes[0].report_now([crash | {"fingerprint": [name]} for name in "abcdef"])
-    page = visit(java_script_enabled=False)
-    page.goto("/?service=trainer9")
+    page = visit("/?service=trainer9", java_script_enabled=False)
     expect(page.locator("#critical li")).to_have_count(5)
     page.get_by_role("link", name="Show all").click()
     expect(page.locator("#critical")).to_have_count(0)
@@ -116,15 +118,14 @@ def test_slow_releases_are_requested_less_often_while_the_list_stays_live(visit,
 
 
 def test_common_values_follow_the_stack_trace_on_a_phone(visit):
-    page = visit(viewport={"width": 390, "height": 900})
-    page.goto(f"/errors/{name_of('payments.capture')}")
+    page = visit(f"/errors/{name_of('payments.capture')}", viewport={"width": 390, "height": 900})
     places = [page.locator(each).bounding_box()["y"] for each in ("#sample", ".side", "#log")]
     assert places == sorted(places)
 
 
 @pytest.mark.parametrize(("width", "height"), [(1280, 800), (390, 844)])
 def test_failing_line_is_on_the_first_screen_and_the_charts_follow_it(visit, width, height):
-    page = visit(viewport={"width": width, "height": height})
+    page = visit(BLANK, viewport={"width": width, "height": height})
     for place in ("payments.capture", "invoices.render"):
         page.goto(f"/errors/{name_of(place)}")
         line = page.locator(".source.failed code").first.bounding_box()
@@ -148,8 +149,11 @@ def test_long_messages_are_folded_and_leave_the_failing_line_on_the_first_screen
     [row] = nodes[0].control.errors(ErrorFilter(service="wordy"))
     eventually(lambda: nodes[0].control.show(row.signature).records, "the sample is stored")
     for width, height in ((1280, 800), (390, 844)):
-        page = visit(viewport={"width": width, "height": height}, java_script_enabled=False)
-        page.goto(f"/errors/{row.signature}")
+        page = visit(
+            f"/errors/{row.signature}",
+            viewport={"width": width, "height": height},
+            java_script_enabled=False,
+        )
         line = page.locator(".source.failed").first.bounding_box()
         assert line["y"] + line["height"] <= height
         expect(page.locator(".charts")).to_have_count(0)
@@ -160,8 +164,11 @@ def test_long_messages_are_folded_and_leave_the_failing_line_on_the_first_screen
 
 def test_hours_of_a_chart_are_local_and_in_utc_without_javascript(visit):
     for is_scripted, minutes in ((False, ":00"), (True, ":30")):
-        page = visit(timezone_id="Asia/Kolkata", java_script_enabled=is_scripted)
-        page.goto(f"/errors/{name_of('search.query')}")
+        page = visit(
+            f"/errors/{name_of('search.query')}",
+            timezone_id="Asia/Kolkata",
+            java_script_enabled=is_scripted,
+        )
         assert minutes in page.locator(".axis time").first.text_content()
         assert minutes in page.locator(".chart title").first.text_content()
 
@@ -187,8 +194,7 @@ def test_keyboard_searches_selects_and_merges(visit):
 
 
 def test_buttons_copy_approve_and_file(visit, nodes):
-    page = visit(permissions=["clipboard-read", "clipboard-write"])
-    page.goto(f"/errors/{name_of('export.write')}")
+    page = visit(f"/errors/{name_of('export.write')}", permissions=["clipboard-read", "clipboard-write"])
     page.get_by_role("button", name="Copy as Markdown").click()
     expect(page.locator("#copy")).to_have_text("Copied")
     page.locator("#copy").blur()
@@ -210,13 +216,13 @@ def test_buttons_copy_approve_and_file(visit, nodes):
 
 
 def test_file_now_works_on_every_machine(visit, nodes):
+    page = visit(BLANK, java_script_enabled=False)
     for node in nodes:  # one of them is not the filer, and none has regular runs
         name = node.control.search(ErrorFilter(state="new", sort="count", limit=1)).rows[0].signature
         with web_process(node) as printed:
-            page = visit(java_script_enabled=False)
             address = printed["address"].replace("/?", f"/errors/{name}?")
 
-            def is_filed(page=page, address=address):
+            def is_filed(address=address):
                 """Presses again, because a busy filer may run before the decision reaches it."""
                 page.goto(address)
                 for button in page.get_by_role("button", name="File now").all():
@@ -247,8 +253,7 @@ def test_outage_is_one_row_that_leads_to_its_errors(visit, nodes):
 
     eventually(is_one_row, "the outage is known")
     [row] = nodes[0].control.search(ErrorFilter(text="ConnectionRefused")).rows
-    page = visit()
-    page.goto(f"/?text={row.outage[:11]}")
+    page = visit(f"/?text={row.outage[:11]}")
     title = row.title.replace("Outage:", "Outage")  # the page sets the type in bold
     page.locator("li.row", has_text="8 errors").locator(".title", has_text=title).click()
     expect(page.locator("h1")).to_contain_text(title)
@@ -264,7 +269,7 @@ def test_ci_page_shows_the_red_workflow_first(visit):
 
 
 def test_list_renews_itself_unless_rows_are_selected(visit, nodes):
-    page = visit()
+    page = visit(BLANK)
     page.clock.install()
     page.goto("/?service=live")
     nodes[0].report_now([{"message": "arrived later", "service": "live"}])
@@ -284,8 +289,7 @@ def test_list_renews_itself_unless_rows_are_selected(visit, nodes):
 
 
 def test_page_says_while_the_node_does_not_answer(visit):
-    page = visit()
-    page.goto("/")
+    page = visit("/")
     expect(page.locator("#health")).not_to_have_text("Status")
     expect(page.locator("#latest")).to_contain_text("2.1.0")
     page.route("**/*", lambda route: route.fulfill(status=503))
@@ -301,8 +305,7 @@ def test_order_number_opens_its_occurrence_on_another_machine(visit, nodes):
     bug = next(each for each in NOTABLE if each.place == "cart.totals")
     nodes[-1].report_now([occurrence_of(bug, number) for number in range(91_200, 91_240)])
     eventually(lambda: nodes[0].control.show(name_of(bug.place)).occurrences.kept == 40, "all are kept")
-    page = visit(java_script_enabled=False)
-    page.goto("/?text=client:web")
+    page = visit("/?text=client:web", java_script_enabled=False)
     assert "2 of 40 kept" in page.locator("li.row").text_content()
     page.goto("/?text=91207")
     assert "<Item 91207>" in page.locator("#sample").text_content()
@@ -318,8 +321,7 @@ def test_heading_has_the_real_message_and_one_tab_says_why_there_is_no_issue(vis
     nodes[0].report_now([{"message": message, "service": "router"}])
     [row] = nodes[0].control.errors(ErrorFilter(service="router"))
     eventually(lambda: nodes[0].control.show(row.signature).records, "the sample is stored")
-    page = visit()
-    page.goto("/?state=new&service=router&since=90d")
+    page = visit("/?state=new&service=router&since=90d")
     assert page.locator(".tabs [aria-current]").text_content() == "No issue"
     assert "threshold" in page.locator("li.row .what").text_content()
     assert "cover the last 30 days" in page.locator(".list").text_content()
@@ -363,8 +365,7 @@ def test_markup_in_every_field_stays_text(visit, nodes):
     nodes[0].report_now([record | {"user": used[0], "id": used[0]}])
     [row] = nodes[0].control.errors(ErrorFilter(text="textarea"))
     eventually(lambda: nodes[0].control.show(row.signature).records, "the sample is stored")
-    page = visit()
-    page.goto(f"/errors/{row.signature}")
+    page = visit(f"/errors/{row.signature}")
     shown = page.locator("main").text_content().replace(page.locator("#markdown").text_content(), "")
     assert [text for text in used if text not in shown] == []
     nodes[0].control.decide(DecisionRequest(action="mute", subject=row.signature))
@@ -375,7 +376,7 @@ def test_markup_in_every_field_stays_text(visit, nodes):
 
 
 def test_strangers_readers_and_other_sites_change_nothing(visit, nodes, tmp_path):
-    operator, reader, stranger = visit(), visit("read_only"), visit(None)
+    operator, reader, stranger = visit(), visit(secret="read_only"), visit(secret=None)
     expect(stranger.locator("h1")).to_have_text("This page needs a secret")
     expect(reader.locator("li.row")).to_have_count(50)
     assert reader.locator("form[method=post]").count() == stranger.locator("li.row").count() == 0
@@ -404,8 +405,7 @@ def test_strangers_readers_and_other_sites_change_nothing(visit, nodes, tmp_path
 
 
 def test_light_machines_are_summed_up_and_the_latest_lead_to_their_errors(visit):
-    page = visit(java_script_enabled=False)
-    page.goto("/machines")
+    page = visit("/machines", java_script_enabled=False)
     card = page.locator("section", has_text="Light machines")
     expect(card).to_contain_text("40 light machines, 20 with errors, the last 2 h ago; 7 errors lost")
     expect(card.locator("tbody tr")).to_have_count(10)
@@ -413,9 +413,9 @@ def test_light_machines_are_summed_up_and_the_latest_lead_to_their_errors(visit)
     expect(page.locator(".chips")).to_contain_text("worker-0")
 
 
-@pytest.mark.parametrize(("scheme", "width"), [("light", 1440), ("dark", 390)])
-def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, width):
-    page = visit(color_scheme=scheme, viewport={"width": width, "height": 900})
+def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages):
+    """This test is expensive, because axe audits every kind of page in two layouts."""
+    page = visit(BLANK)
     axe, faults = (packages / "axe-core" / "axe.min.js").read_text(), []
     for path in (
         "/?service=checkout",
@@ -434,12 +434,17 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
     ):
         assert page.goto(path).ok
         expect(page.get_by_text("Show the releases")).to_have_count(0)
-        assert page.evaluate("document.documentElement.scrollWidth") <= width, path
         page.evaluate("void (isInUse = () => true)")  # The page must not change during the audit.
         page.evaluate(axe)
-        found = page.evaluate("async () => (await axe.run({preload: false})).violations")
-        faults += [
-            (path, each["id"], each["nodes"][0]["html"], each["nodes"][0]["failureSummary"])
-            for each in found
-        ]
+        for scheme, width in (("light", 1440), ("dark", 390)):
+            page.emulate_media(color_scheme=scheme)
+            page.set_viewport_size({"width": width, "height": 900})
+            assert page.evaluate("[innerWidth, document.documentElement.scrollWidth]") == [
+                width,
+                width,
+            ], path
+            faults += [
+                (path, scheme, each["id"], each["nodes"][0]["html"], each["nodes"][0]["failureSummary"])
+                for each in page.evaluate(AUDIT)
+            ]
     assert not faults

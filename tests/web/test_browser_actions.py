@@ -12,7 +12,7 @@ from tests.fleet.founding import found
 from tests.fleet.shop import Shop, eventually
 from tests.integration.standin import started
 from tests.refactorings import make_failure
-from tests.web.browser import browser, printed, visit
+from tests.web.browser import BLANK, browser, printed, visit
 from tests.web.month import WINDOW
 from tests.web.stage import expect
 
@@ -78,12 +78,6 @@ def find_issue(node, name):
     )[0].number
 
 
-def open_page(visit, path):
-    page = visit()
-    page.goto(path)
-    return page
-
-
 def press(page, button):
     """Returns the notice."""
     with page.expect_navigation():
@@ -105,7 +99,7 @@ def test_split_undoes_only_the_merge_however_often_it_is_sent(visit, node):
     bug = report_callers(node, "twice")
     (other,) = report(node, "twice", "the second click")
     node.control.decide(DecisionRequest(action="merge", subject=bug, other=other))
-    pages = [open_page(visit, f"/errors/{bug}") for _ in range(2)]
+    pages = [visit(f"/errors/{bug}") for _ in range(2)]
     first, second = (
         each.locator(".card", has_text="with one issue")
         .locator("li", has_text="gross")
@@ -125,7 +119,7 @@ def test_split_beside_a_caller_keeps_the_merge(visit, node):
     bug = report_callers(node, "beside")
     (other,) = report(node, "beside", "a merged neighbour")
     node.control.decide(DecisionRequest(action="merge", subject=bug, other=other))
-    page = open_page(visit, f"/errors/{bug}")
+    page = visit(f"/errors/{bug}")
     caller = page.locator("#callers").get_by_role("button", name="Split", exact=True).first
     expect(press(page, caller)).to_contain_text("is a separate error again")
     page.goto(f"/errors/{bug}")
@@ -143,7 +137,7 @@ def test_duplicate_of_a_persons_issue_is_neither_resolved_nor_unresolved(visit, 
         lambda: node.ask_for_bundle() or node.control.show(name).errors[0].issue.original,
         "the mark is known",
     )
-    page = open_page(visit, f"/errors/{name}")
+    page = visit(f"/errors/{name}")
     expect(press_named(page, "Resolve")).to_contain_text(
         f"stays active, because that issue is a duplicate of #{original}"
     )
@@ -163,7 +157,7 @@ def test_merge_says_that_it_mutes_and_the_end_of_a_pattern_takes_that_back(visit
         node, "carts", *(f"{each} lost the whole cart" for each in ("fay", "gus", "hal"))
     )
     node.control.decide(DecisionRequest(action="mute", subject=fay))
-    page, stale = open_page(visit, f"/errors/{fay}"), open_page(visit, f"/errors/{gus}")
+    page, stale = visit(f"/errors/{fay}"), visit(f"/errors/{gus}")
     page.locator("summary", has_text="Merge").click()
     page.get_by_label("Name of the other error").fill(gus)
     expect(press(page, page.locator(".menu[open] button"))).to_contain_text(
@@ -191,7 +185,7 @@ def test_end_of_a_pattern_reopens_the_duplicate(visit, node, hub):
         )
 
     wait_for("closed")
-    page = visit()
+    page = visit(BLANK)
     expect(end_pattern(page, pattern)).to_contain_text(f"#{duplicate}")
     wait_for("open")
     page.goto("/?service=seats")
@@ -200,7 +194,7 @@ def test_end_of_a_pattern_reopens_the_duplicate(visit, node, hub):
 
 def test_separated_callers_need_their_own_threshold_after_file_now(visit, node):
     bug = report_callers(node, "early")
-    page, stale = (open_page(visit, f"/errors/{bug}") for _ in range(2))
+    page, stale = (visit(f"/errors/{bug}") for _ in range(2))
     press_named(page, "File now")
     number = find_issue(node, bug)
     expect(press_named(stale, "File now")).to_contain_text(

@@ -81,8 +81,7 @@ def test_list_page_show_and_json_agree_on_a_bug_with_callers_and_on_its_merge(vi
 
     bug, _ = eventually(lambda: len(rows := list_rows()) == 2 and rows, "the callers are joined")
     assert 36 <= bug.affected <= bug.count == 40
-    page = visit()
-    page.goto("/?service=shop")
+    page = visit("/?service=shop")
     expect(page.locator("li.row").first).to_contain_text(f"{bug.affected} users")
     page.locator("li.row .title", has_text="money.total").click()
     expect(page.locator(".heading")).to_contain_text(f"{bug.affected} users")
@@ -121,8 +120,7 @@ def test_history_names_the_reopened_duplicate_and_not_its_original(visit, nodes,
         lambda: nodes[0].report_now([error(2, release="1.1")]) or "reopened" in read_history(),
         "the error has returned",
     )
-    page = visit()
-    page.goto(f"/errors/{name(2)}")
+    page = visit(f"/errors/{name(2)}")
     expect(page.locator("#history")).to_contain_text(f"#{own} reopened")
     expect(page.locator("#history")).not_to_contain_text(f"#{theirs} reopened")
 
@@ -136,8 +134,7 @@ def test_duplicate_of_another_repositorys_issue_is_closed_but_not_lost(visit, no
         lambda: nodes[0].report_now([error(3)]) or nodes[0].control.show(name(3)).row.closed,
         "the closing is known",
     )
-    page = visit()
-    page.goto(f"/?text=%23{own}")
+    page = visit(f"/?text=%23{own}")
     page.locator("li.row .title").click()
     issue = page.get_by_label("Issue and pull request")
     expect(issue).to_contain_text("duplicate of an issue in another repository")
@@ -147,8 +144,7 @@ def test_duplicate_of_another_repositorys_issue_is_closed_but_not_lost(visit, no
 
 
 def test_header_counts_a_gpu_fault_until_it_is_muted(visit, nodes):
-    page = visit()
-    page.goto("/jobs")
+    page = visit("/jobs")
     expect(page.locator("#health")).to_contain_text("Working")
     nodes[1].report_now(
         [{"type": "RuntimeError", "message": "CUDA error: uncorrectable ECC error encountered"}]
@@ -169,8 +165,7 @@ def test_failed_job_leads_to_an_error_that_names_it(visit, nodes):
     node.run("exec", "--every", "1d", "--name", "nightly-backup", "--", *command, check=False)
     [job] = eventually(lambda: [each for each in node.control.jobs().jobs if each.error], "the run")
     assert f"aggregator show {job.error[:11]}" in node.run("jobs")
-    page = visit()
-    page.goto("/jobs")
+    page = visit("/jobs")
     expect(page.locator("tbody tr")).to_contain_text("on web1")
     page.get_by_role("link", name="Failed").click()
     expect(page.locator("h1")).to_contain_text("no tape, in the job nightly-backup")
@@ -178,8 +173,7 @@ def test_failed_job_leads_to_an_error_that_names_it(visit, nodes):
 
 
 def test_page_asks_to_sign_in_when_its_secret_is_refused(visit):
-    page = visit()
-    page.goto("/?service=shop")
+    page = visit("/?service=shop")
     page.context.clear_cookies()  # A new `web.key` also gives the cookie another name.
     page.evaluate("refreshLive()")
     expect(page.locator(".notice:visible")).to_contain_text("no longer valid")
@@ -197,8 +191,7 @@ def test_ci_page_names_the_failed_jobs_also_while_the_filer_is_down(visit, nodes
     filer.stop()
     try:
         eventually(lambda: node.sees(filer, "left"), "the filer has left")
-        page = visit()
-        page.goto("/ci")
+        page = visit("/ci")
         expect(page.locator(".failed-jobs a")).to_have_text([*names[:5], "and 2 more"])
         expect(page.locator("#live .notice")).to_have_text(re.compile(f"{shop.name}: .* not available"))
         shown = node.run("ci")

@@ -14,14 +14,16 @@ from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.erase import EraseRequest
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest
-from tests.fleet.fleet import PATIENCE, SETTINGS, make_node, name, new_repository
+from tests.fleet.fleet import SETTINGS, make_node, name, new_repository
 from tests.fleet.founding import found
 from tests.fleet.shop import eventually
 from tests.integration.standin import started
 from tests.sender import error
+from tests.web.browser import browser, printed, visit
 from tests.web.month import WINDOW
-from tests.web.stage import chromium, expect, web_process
+from tests.web.stage import expect
 
+__all__ = ["browser", "printed", "visit"]
 pytestmark = pytest.mark.long
 ZONE = "Asia/Kolkata"  # 5:30 ahead of UTC, all year
 
@@ -45,31 +47,22 @@ def node(hub, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def site(node):
-    with web_process(node) as printed, chromium() as browser:
-        yield browser, printed["address"]
+def nodes(node):
+    return [node]
 
 
 @pytest.fixture
-def visit(site):
-    """Opens a path for a new visitor, who has to unlock it first."""
-    (browser, address), faults = site, []
+def follow_link(visit, printed):
+    """Opens a path for a visitor whose link has no secret, and who must therefore sign in first."""
 
     def open_page(path, **options):
-        page = browser.new_page(base_url=address.partition("/?")[0], timezone_id=ZONE, **options)
-        page.set_default_timeout(1000 * PATIENCE)
-        page.on("pageerror", lambda error: faults.append(error))
-        page.on("console", lambda line: "Security Policy" in line.text and faults.append(line.text))
-        page.goto(path)
-        page.get_by_label("Address or secret").fill(address)
+        page = visit(path, secret=None, **options)
+        page.get_by_label("Address or secret").fill(printed["address"])
         press(page, "Sign in")
         assert page.url.endswith(path)
         return page
 
-    yield open_page
-    for context in browser.contexts:
-        context.close()
-    assert not faults
+    return open_page
 
 
 def press(page, button):
@@ -90,7 +83,9 @@ def report_sample(node, number, **fields):
     eventually(lambda: node.control.show(signature).records, "the sample is stored")
 
 
-def test_resolved_error_leaves_active_and_a_new_release_brings_it_back_with_a_badge(visit, node, hub):
+def test_resolved_error_leaves_active_and_a_new_release_brings_it_back_with_a_badge(
+    follow_link, node, hub
+):
     node.control.add_rule(RuleRequest(service="billing", assignees=("alice",)))
     failure = error(1, service="billing", environment="production", release="1.0")
     node.report_now([failure | {"user": user} for user in "abc"])
@@ -100,7 +95,7 @@ def test_resolved_error_leaves_active_and_a_new_release_brings_it_back_with_a_ba
     def state():
         return hub.get(f"issues/{issue.number}").json()["state"]
 
-    page = visit(own)
+    page = follow_link(own)
     expect(page.locator("#rules")).to_contain_text("alice")
     press(page, "Resolve")
     expect(page.locator(".heading .badge")).to_have_text("Resolved")
@@ -119,9 +114,9 @@ def test_resolved_error_leaves_active_and_a_new_release_brings_it_back_with_a_ba
         expect(page.locator("li.row")).to_contain_text(text)
 
 
-def test_selected_errors_without_issues_are_resolved_until_they_return(visit, node):
+def test_selected_errors_without_issues_are_resolved_until_they_return(follow_link, node):
     node.report_now([error(number, service="rare") for number in (2, 3)])
-    page = visit("/?service=rare", java_script_enabled=False)
+    page = follow_link("/?service=rare", java_script_enabled=False)
     for box in page.locator("li.row input").all():
         box.check()
     press(page, "Resolve")
@@ -142,7 +137,7 @@ def test_times_are_local_and_in_utc_without_javascript(visit, node):
     node.control.decide(DecisionRequest(action="mute", subject=name(4), until="time", seconds=7_200))
     ends = datetime.fromtimestamp(node.control.show(name(4)).mute["ends"], UTC)
     for is_scripted, zone in ((False, UTC), (True, ZoneInfo(ZONE))):
-        page = visit(f"/errors/{name(4)}", java_script_enabled=is_scripted)
+        page = visit(f"/errors/{name(4)}", timezone_id=ZONE, java_script_enabled=is_scripted)
         expect(page.locator("#sample time")).to_contain_text(f"{at.astimezone(zone):%H:%M:%S}")
         expect(page.locator(".items time")).to_contain_text(f"{ends.astimezone(zone):%H:%M}")
         assert ("UTC" in page.locator("#history").text_content()) != is_scripted

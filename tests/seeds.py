@@ -10,3 +10,11 @@ def seeds(quick, long, slow):
         *(pytest.param(seed, marks=pytest.mark.long) for seed in range(quick, long)),
         *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(long, slow)),
     ]
+
+
+def chosen_seeds(*chosen, up_to):
+    """The seeds from 1 to `up_to`. All seeds that are not chosen are `slow`."""
+    return [
+        seed if seed in chosen else pytest.param(seed, marks=pytest.mark.slow)
+        for seed in range(1, up_to + 1)
+    ]

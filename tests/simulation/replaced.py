@@ -41,6 +41,8 @@ from tests.simulation.membership import verify, verify_peer
 from tests.simulation.world import PROCESS, World, trio_loop
 from tests.unit.factories import name
 
+LOOK = 30.0  # seconds
+
 
 def sign(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]:
     """Errors have numbers instead of signatures, so that a timeline can be read. Errors of a service have none."""
@@ -56,16 +58,15 @@ async def run_without_thread(work: Callable[..., object], *args: object) -> obje
 
 
 @contextmanager
-def replaced(world: World) -> Generator[None]:
+def replaced(world: World, look: float = LOOK) -> Generator[None]:
+    """`look` is the number of seconds between two looks for urgent errors and for patterns."""
+
     def draw() -> random.Random:
         process = PROCESS.get(None)
         return process.draw if process else world.random
 
     def draw_hex(size: int) -> str:
         return draw().randbytes(size).hex()
-
-    def half_a_minute(_: float) -> float:
-        return 30.0
 
     jitter = SimpleNamespace(Random=draw)
     new: list[tuple[Any, str, Any]] = [
@@ -87,7 +88,7 @@ def replaced(world: World) -> Generator[None]:
         (credentials, "verify", verify_peer),
         (conversation, "is_seed", bool),
         (presence, "PULSE", 15.0),
-        (issues, "pulse_of", half_a_minute),
+        (issues, "pulse_of", lambda _: look),
         (sync_rules, "EVERY", 20.0),
         (gossip, "LOOK", 5.0),
         (sync, "LOOK", 10.0),
@@ -95,7 +96,7 @@ def replaced(world: World) -> Generator[None]:
         (attendance, "LOOK", 30.0),
         (handover, "QUIET", 30.0),
         (handover, "LOOK", 2.0),
-        (patterns, "LOOK", 30.0),
+        (patterns, "LOOK", look),
         (history, "LOOK", 10.0),
         (key_rotation, "LOOK", 60.0),
         (service, "PURGE_EVERY", 60.0),

@@ -14,7 +14,7 @@ from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import Wires
 from tests.simulation.node import WINDOW, SimNode
 from tests.simulation.plan import SCENARIOS, Plan
-from tests.simulation.replaced import replaced
+from tests.simulation.replaced import LOOK, replaced
 from tests.simulation.truth import CALLS, NOISE, Truth, error_of
 from tests.simulation.world import START, World
 
@@ -92,9 +92,9 @@ def perform(stage: Stage, plan: Plan) -> None:
         stage.world.play(partial(_perform, stage, plan))
 
 
-def run_until(world: World, until: float) -> None:
-    """Play the events of `world` without a plan."""
-    with replaced(world):
+def run_until(world: World, until: float, look: float = LOOK) -> None:
+    """Play the events of `world` without a plan. A longer `look` makes idle days cheap."""
+    with replaced(world, look):
         world.play(partial(world.run, until))
 
 

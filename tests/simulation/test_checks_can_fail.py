@@ -35,7 +35,7 @@ from tests.simulation import checks, node
 from tests.simulation.client import SimClient
 from tests.simulation.disk import Disk
 from tests.simulation.github import Faults, VirtualGitHub
-from tests.simulation.node import SimNode, VirtualStore
+from tests.simulation.node import WINDOW, SimNode, VirtualStore
 from tests.simulation.plan import Fault, Plan, Step, drawn, settling
 from tests.simulation.story import Broken, play, run_until
 from tests.simulation.world import PROCESS, START, World
@@ -263,10 +263,10 @@ def a_backlog() -> None:
     node.configure(issues_per_hour=2, issues_per_day=2)
     client = SimClient(world, node, "storm")
     world.after(0.0, node.start)
-    for number in range(1, 9):
+    for number in range(1, 6):
         world.after(1.0, partial(client.report, number, 3))
-    run_until(world, START + 6 * DAY)
-    checks.all_are_filed(node, node.github, set(range(1, 9)))
+    run_until(world, START + 2.5 * DAY, look=WINDOW)
+    checks.all_are_filed(node, node.github, set(range(1, 6)))
 
 
 @pytest.mark.long

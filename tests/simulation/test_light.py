@@ -6,6 +6,7 @@ import pytest
 
 from aggregator.cluster.light.delivery import Deliveries
 from node.cluster.light import conversation
+from tests.seeds import chosen_seeds
 from tests.simulation.checks import all_counts_of
 from tests.simulation.plan import NAMES, WORKERS, Plan, Step, absence, light
 from tests.simulation.story import Broken, make, perform, play
@@ -38,7 +39,7 @@ def test_errors_of_a_worker_outlive_it_and_the_disk_of_their_first_holder():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", chosen_seeds(1, up_to=2))
 def test_fleet_keeps_its_promises_with_light_nodes(seed):
     play(light(seed))
 

@@ -4,6 +4,7 @@ import pytest
 
 from aggregator.github.markers import read_issue_marker
 from aggregator.state.outages import members_of
+from tests.seeds import chosen_seeds
 from tests.simulation import checks
 from tests.simulation.plan import CALLERS, Plan, Step, outages
 from tests.simulation.story import make, perform, play
@@ -11,7 +12,7 @@ from tests.simulation.story import make, perform, play
 NODES = ("alice", "bob")
 
 
-@pytest.mark.parametrize("seed", range(1, 4))
+@pytest.mark.parametrize("seed", chosen_seeds(2, up_to=3))
 @pytest.mark.long
 def test_fleet_keeps_its_promises_during_outages(seed):
     play(outages(seed))

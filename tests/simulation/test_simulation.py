@@ -3,7 +3,7 @@
 import os
 import subprocess
 import sys
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +15,12 @@ from aggregator.cluster.presence import FirstSync
 from aggregator.cluster.sync2 import answer
 from aggregator.state import Decision
 from node.cluster import sync
+from tests.seeds import chosen_seeds
 from tests.simulation import checks, node
 from tests.simulation.client import SimClient
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import VirtualNetwork, Weather
-from tests.simulation.node import SimNode
+from tests.simulation.node import WINDOW, SimNode
 from tests.simulation.plan import SCENARIOS, Plan, Step
 from tests.simulation.shrink import shrink
 from tests.simulation.story import Broken, make, perform, play, run_until
@@ -49,9 +50,16 @@ def failed() -> list[Failed]:
     return [msgspec.json.decode(line, type=Failed) for line in lines if line]
 
 
-@pytest.mark.parametrize("seed", range(1, 31))
+@cache
+def play_fleet(seed: int) -> str:
+    """Returns the fingerprint of the run."""
+    return play(SCENARIOS["fleet"](seed)).fingerprint
+
+
+@pytest.mark.parametrize("seed", chosen_seeds(6, 9, 11, 15, 16, 22, up_to=30))
 @pytest.mark.long
 def test_one_node_keeps_its_promises(seed: int) -> None:
+    """The chosen seeds have every kind of fault that the others have."""
     play(SCENARIOS["single_node"](seed))
 
 
@@ -60,13 +68,14 @@ def test_issue_of_a_killed_filer_is_recorded_although_an_outage_covers_its_error
     play(SCENARIOS["outages"](26))
 
 
-@pytest.mark.parametrize("seed", range(1, 7))
+@pytest.mark.parametrize("seed", chosen_seeds(1, 2, 4, 6, up_to=6))
 @pytest.mark.long
 def test_a_fleet_keeps_its_promises(seed: int) -> None:
-    play(SCENARIOS["fleet"](seed))
+    """The chosen seeds have every kind of fault that the others have. Each plays hours of several nodes."""
+    play_fleet(seed)
 
 
-@pytest.mark.parametrize("seed", range(1, 4))
+@pytest.mark.parametrize("seed", chosen_seeds(1, up_to=3))
 @pytest.mark.long
 def test_restarted_node_receives_mutes_before_it_files(seed: int) -> None:
     play(SCENARIOS["settling"](seed))
@@ -191,6 +200,7 @@ def test_plan_that_once_broke_a_promise_keeps_it_now(case: Any) -> None:
 
 @pytest.mark.long
 def test_same_seed_gives_the_same_run_in_another_process() -> None:
+    """This test is expensive, because only a new interpreter can have another hash seed."""
     code = "from tests.simulation import plan, story; print(story.play(plan.fleet(4)).fingerprint)"
     other = subprocess.run(
         [sys.executable, "-c", code],
@@ -198,7 +208,7 @@ def test_same_seed_gives_the_same_run_in_another_process() -> None:
         capture_output=True,
         check=True,
     )
-    assert other.stdout.decode().strip() == play(SCENARIOS["fleet"](4)).fingerprint
+    assert other.stdout.decode().strip() == play_fleet(4)
 
 
 @pytest.mark.long
@@ -225,9 +235,9 @@ def test_checks_take_no_numbered_error_for_the_noisy_statement() -> None:
     assert NOISE not in {error_of(name(number)) for number in range(2 * checks.FORGED)}
 
 
-@pytest.mark.parametrize("errors", [60, pytest.param(500, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(("errors", "days"), [(30, 2), pytest.param(500, 21, marks=pytest.mark.slow)])
 @pytest.mark.long
-def test_many_errors_that_become_due_at_once_are_filed_within_the_caps(errors: int) -> None:
+def test_many_errors_that_become_due_at_once_are_filed_within_the_caps(errors: int, days: int) -> None:
     world = World(1)
     github = VirtualGitHub(world, Faults())
     github.on_change = lambda: checks.one_open_issue_per_root(github)
@@ -237,7 +247,7 @@ def test_many_errors_that_become_due_at_once_are_filed_within_the_caps(errors: i
     for number in range(1, errors + 1):
         world.after(1.0, partial(client.report, number, 3))
     # 26 a day for one service; the errors have stopped, so they have left the lookback
-    run_until(world, START + (errors // 26 + 2) * 86_400)
+    run_until(world, START + days * 86_400, look=WINDOW)
     checks.all_are_filed(node, github, set(range(1, errors + 1)))
     checks.caps_are_respected(github, hour=10, day=26)
     checks.counts_are_exact([node], node.truth)

@@ -7,6 +7,7 @@ import pytest
 from aggregator.counts.history import History
 from node.cluster.handover import Handover
 from node.cluster.service import Election
+from tests.seeds import chosen_seeds
 from tests.simulation.plan import NAMES, Plan, Step, generations, replacement
 from tests.simulation.story import Broken, make, perform, play
 from tests.unit.factories import name
@@ -38,7 +39,7 @@ def test_counts_mutes_and_bans_outlive_all_machines_that_knew_them():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", chosen_seeds(1, up_to=2))
 def test_fleet_keeps_its_promises_while_machines_are_replaced(seed):
     play(replacement(seed))
 
@@ -48,6 +49,7 @@ def test_fleet_keeps_its_promises_while_machines_are_replaced(seed):
     "seed", [1, pytest.param(8, marks=pytest.mark.slow), pytest.param(10, marks=pytest.mark.slow)]
 )
 def test_history_stays_exact_over_generations_of_machines(seed):
+    """This test is expensive, because pages become history only after hours of a whole fleet."""
     plan = generations(seed)
     stage = make(plan)
     perform(stage, plan)

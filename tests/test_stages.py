@@ -5,13 +5,14 @@ import os
 import re
 import shlex
 import subprocess
-import sys
 
 import pytest
 from ruamel.yaml import YAML
 
 from tests.forked import ROOT
+from tests.forked_pytest import run_pytest
 
+__all__ = ["run_pytest"]
 pytestmark = pytest.mark.long
 
 TESTS = """\
@@ -86,7 +87,7 @@ def test_failure_of_the_summary_does_not_fail_the_run(tmp_path):
 
 
 @pytest.mark.parametrize("parts", [[""], list_parts_of_workflow()], ids=["whole", "workflow"])
-def test_each_test_runs_exactly_once(tmp_path, parts):
+def test_each_test_runs_exactly_once(run_pytest, tmp_path, parts):
     runs = [run_ci(tmp_path, part) for part in parts]
     assert {status for status, _ in runs} == {0}
     stages = [command[1:] for _, commands in runs for command in commands if command[0] == "python"]
@@ -102,9 +103,10 @@ def test_each_test_runs_exactly_once(tmp_path, parts):
 
     # tests/test_shares.py shows that workers lose no test, so one process is enough here.
     options = ["-p", "xdist.plugin", "-n", "0", "--import-mode=importlib"]
-    environment = os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     for arguments in stages:
-        subprocess.run([sys.executable, *arguments, *options], cwd=tmp_path, env=environment, check=True)
+        assert arguments[:2] == ["-m", "pytest"]
+        done = run_pytest(tmp_path, *arguments[2:], *options)
+        assert done.returncode == 0, done.stdout + done.stderr
     expected = [f"{name}::{test}" for name in files for test in ("test_quick", "test_long")]
     assert sorted((tmp_path / "ran").read_text().splitlines()) == sorted(expected)
     costs = (tmp_path / ".venv/costs.jsonl").read_text().splitlines()

@@ -1,8 +1,5 @@
 """The fixers get all frames of the stack traces that the real pytest prints in a CI job."""
 
-import subprocess
-import sys
-
 import pytest
 from msgspec.structs import replace
 
@@ -10,7 +7,10 @@ from aggregator.ci.logs.facts import read_facts
 from aggregator.pulls.failed_job import find_program_errors
 from aggregator.pulls.fix import Checkout, NoFix
 from aggregator.pulls.fixers import search_fix
+from tests.forked_pytest import run_pytest
 from tests.unit.ci_logs import WORKFLOW, analyze, record_of, step
+
+__all__ = ["run_pytest"]
 
 STEPS = "      - uses: actions/setup-python@v6\n      - run: pytest\n"
 PROJECT = {
@@ -63,24 +63,22 @@ menu.py:2: ModuleNotFoundError
 """
 
 
-def run_pytest(folder, files, form):
+def write_project(folder, files):
     for name, texts in (("shop", files), ("site-packages", LIBRARIES)):
         for path, text in texts.items():
             (folder / name / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / name / path).write_text(text)
-    variables = {"PYTHONPATH": str(folder / "site-packages"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    command = [sys.executable, "-m", "pytest", f"--tb={form}"]
-    ran = subprocess.run(command, cwd=folder / "shop", env=variables, capture_output=True, text=True)
-    return ran.stdout + ran.stderr
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("case", "form"), [*((case, "auto") for case in CASES), ("library", "short"), ("cause", "short")]
 )
-def test_fixer_finds_the_file_that_needs_the_package(tmp_path, case, form):
+def test_fixer_finds_the_file_that_needs_the_package(run_pytest, tmp_path, case, form):
     files, fixer = CASES[case]
-    record = record_of("pytest", run_pytest(tmp_path, PROJECT | files, form))
+    write_project(tmp_path, PROJECT | files)
+    ran = run_pytest(tmp_path / "shop", f"--tb={form}", "-o", f"pythonpath={tmp_path}/site-packages")
+    record = record_of("pytest", ran.stdout + ran.stderr)
     assert search_fix(record, Checkout(PROJECT | files)).fixer == fixer
 
 

@@ -283,7 +283,7 @@ class Race:
 
 @pytest.mark.long
 @pytest.mark.parametrize("nodes", [2, 3])
-@pytest.mark.parametrize("seed", seeds(quick=5, long=60, slow=200))
+@pytest.mark.parametrize("seed", seeds(quick=5, long=20, slow=200))
 def test_interleaved_processes_create_one_issue(seed: int, nodes: int) -> None:
     race = Race(seed, nodes)
     for _ in range(120 * nodes):

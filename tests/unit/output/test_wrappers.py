@@ -69,7 +69,8 @@ def wrap(wrapper, logs, chance):
     ]
 
 
-SHARES = [20, pytest.param(1, marks=pytest.mark.long)]
+# In CI, each wrapper gets its own eighth of the logs.
+SHARES = [8, pytest.param(1, marks=pytest.mark.slow)]
 
 
 @pytest.mark.long

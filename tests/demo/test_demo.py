@@ -1,6 +1,7 @@
 """Runs both demos and checks their results. They must report problems, and leave no process or file behind.
 
 The tests of the full demo share one run. Only `make slow` starts a further run that expects wrong results.
+The runs are expensive, because the demos start each node, command and program in a new interpreter, as a user does.
 """
 
 import json

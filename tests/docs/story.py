@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from tests.docs.commands import BLOCK, GUIDE
+from tests.docs.commands import BLOCK, GUIDE, ROOT
 from tests.docs.world import World
 from tests.fleet.package_index import package_index
 from tests.fleet.shop import Shop, eventually
@@ -107,7 +107,7 @@ class Story:
             elif kind in ("console", "sh"):
                 for step in _read_steps(kind, block):
                     if step.command == "aggregator node":
-                        self._stack.enter_context(self.worlds[step.machine].node())
+                        self._start_node(self.worlds[step.machine])
                     elif step.command.endswith("&"):
                         self._stack.enter_context(
                             self.worlds[step.machine].background(step.command[:-1])
@@ -152,6 +152,10 @@ class Story:
             eventually(matches, "the output of the guide", _PATIENCE, describe)
         else:
             assert matches(), describe()
+
+    def _start_node(self, world):
+        """The node sets its own host name, because a process with another PYTHONPATH cannot be forked."""
+        self._stack.enter_context(world.node(["tests.fleet.named_node"], PYTHONPATH=str(ROOT)))
 
     def _start_page(self, world):
         """What the page prints when it starts. The default port may be in use."""

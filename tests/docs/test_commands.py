@@ -46,6 +46,7 @@ def worlds() -> Generator[tuple[World, World]]:
 
 @pytest.mark.long
 def test_quick_start_of_the_readme_works(worlds: tuple[World, World]) -> None:
+    """This test is expensive, because each command starts a new interpreter, as it does for a user."""
     first, second = worlds
     every = [each.line for each in runnable(README)]
     inside = [

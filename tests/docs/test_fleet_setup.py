@@ -30,6 +30,7 @@ def control(world):
 
 @pytest.mark.long
 def test_twelve_commands_set_up_four_machines():
+    """This test is expensive, because it runs four real nodes."""
     steps = read_steps()
     assert len(steps) <= 12
     with (

@@ -31,6 +31,7 @@ def test_comparison_ignores_times_but_notices_other_words_and_counts():
 @pytest.mark.long
 @needs_sandbox
 def test_commands_of_the_guide_print_what_it_shows():
+    """This test is expensive, because it runs every command of the guide, and checks a fix in the sandbox."""
     with open_story() as story:
         for page in GUIDE:
             for step in story.play(page):

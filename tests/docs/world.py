@@ -85,12 +85,12 @@ class World:
         return done.stdout
 
     @contextmanager
-    def node(self) -> Generator[None]:
-        """Run `aggregator node` within the block."""
+    def node(self, program=("node.cli", "node"), **variables: str) -> Generator[None]:
+        """Run `aggregator node`, or another module that starts a node, within the block."""
         with (self.path / "node.log").open("ab") as log:
             process = self._start(
-                [sys.executable, "-m", "node.cli", "node"],
-                env=self.environment,
+                [sys.executable, "-m", *program],
+                env=self.environment | variables,
                 cwd=self.path,
                 stdout=log,
                 stderr=log,

@@ -1,4 +1,7 @@
-"""`make bench-fleet` works at a tiny size. No figure of speed is judged here."""
+"""`make bench-fleet` works at a tiny size. No figure of speed is judged here.
+
+The tests are expensive, because the benchmark starts several real nodes even at this size.
+"""
 
 import math
 from contextlib import ExitStack

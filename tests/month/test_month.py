@@ -17,6 +17,7 @@ from tests.month.runner import Runner
     "seed", [14, *(pytest.param(each, marks=pytest.mark.slow) for each in range(1, 6))]
 )
 def test_a_month_has_no_wrong_verdict(seed):
+    """This test is expensive, because flaky tests and reopened issues need weeks of CI runs to show."""
     judge = play(seed)
     assert judge.wrong == {}
     assert sum(course.third_red < inf for course in judge.courses.values()) >= 11

@@ -28,11 +28,6 @@ CONTENT = {
     "history": "length(total)",
     "samples": "length(record)",
 }
-HURRIED = """\
-import runpy, node.roles.full, aggregator.cluster.presence
-node.roles.full.EXPIRE_EVERY = aggregator.cluster.presence.FirstSync.ALONE = 1.0
-runpy.run_module("node", run_name="__main__")
-"""
 
 
 class Figure(NamedTuple):
@@ -65,7 +60,7 @@ class MeasuredNode(DaemonProcess):
         self.state = directory / "state"
         self.control = Patient(directory / "control.sock")
         if hurry:
-            self.program = ("-c", HURRIED)
+            self.program = ("-m", "tests.benchmarks.fleet_size.hurried_node")
         stack.callback(self.kill)
 
     def run(self, *arguments: str, given: str = "") -> str:

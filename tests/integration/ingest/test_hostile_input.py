@@ -311,7 +311,7 @@ async def test_busy_users_take_turns(
     monkeypatch.setattr(clock, "LEAST", 0.0)
     from_users(monkeypatch, [*users])
     async with ingesting(tmp_path) as node:
-        await all_answered_beside_a_flood(node, 100, at_once=1_000)
+        await all_answered_beside_a_flood(node, 500, at_once=1_000)
 
 
 @pytest.mark.long

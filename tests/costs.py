@@ -6,8 +6,8 @@
     .venv/bin/python -m tests.costs costs.jsonl
 
 Each run appends to the file. The CPU time includes the processes that a test starts, and a fixture that several tests
-share is charged to the first of them. Programs in the sandbox are missing, because the kernel discards their times when
-the sandbox is killed.
+share is charged to the first of them. Programs in the sandbox and most processes of the browser are missing, because
+the kernel discards their times when their parent is killed. Only the time of the whole machine includes them.
 """
 
 import argparse
@@ -71,23 +71,29 @@ def print_most_expensive(costs, kind, shown):
         print(f"{used:7.1f}  {seconds[name]:7.1f}  {name}")
 
 
+def machine_seconds(stat):
+    """Returns how long all cores together have been busy. `stat` is the beginning of /proc/stat."""
+    user, nice, system, _idle, _waiting, interrupts, soft_interrupts = map(int, stat.split()[1:8])
+    return (user + nice + system + interrupts + soft_interrupts) / TICKS_PER_SECOND
+
+
 def main():
     parser = argparse.ArgumentParser(description="Print the most expensive tests.")
     parser.add_argument("file", type=Path)
     parser.add_argument(
-        "--run", type=int, metavar="PID", help="summarise the run that this process has made"
+        "--since", metavar="STAT", help="the first line of /proc/stat before a whole run"
     )
     arguments = parser.parse_args()
     costs = [json.loads(line) for line in arguments.file.read_text().splitlines()]
-    if arguments.run:
+    in_tests = f"{sum(cost['cpu'] for cost in costs):,.0f} seconds in {len(costs):,} tests"
+    if arguments.since:
         print_most_expensive(costs, "tests", 10)
-        print(
-            f"\nCPU time: {cpu_seconds(arguments.run):,.0f} seconds for all checks and {len(costs):,} tests"
-        )
+        busy = machine_seconds(Path("/proc/stat").read_text()) - machine_seconds(arguments.since)
+        print(f"\nCPU time: {busy:,.0f} seconds on this machine, and {in_tests}")
     else:
         print_most_expensive(costs, "tests", 30)
         print_most_expensive(costs, "files", 30)
-        print(f"\nCPU time: {sum(cost['cpu'] for cost in costs):,.0f} seconds for {len(costs):,} tests")
+        print(f"\nCPU time: {in_tests}")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -16,11 +17,19 @@ def test_summary_has_the_ten_tests_with_the_most_cpu_time_and_the_total(tmp_path
     rows += [{"test": f"test_b.py::test_table[{case}]", "seconds": 2, "cpu": 1} for case in range(20)]
     path = tmp_path / "costs.jsonl"
     path.write_text("".join(json.dumps(row) + "\n" for row in rows))
-    monkeypatch.setattr(sys, "argv", ["costs", str(path), "--run", str(os.getpid())])
+    monkeypatch.setattr(
+        sys, "argv", ["costs", str(path), "--since", "cpu  100 200 300 9000 800 40 60 7 0 0"]
+    )
+    now = costs.machine_seconds(Path("/proc/stat").read_text())
     costs.main()
     printed = capsys.readouterr().out
     assert re.findall(r"::test_(\w+)", printed) == ["table", *map(str, range(12, 3, -1))]
-    assert re.search(r"\nCPU time: [\d,]+ seconds for all checks and 32 tests\n$", printed)
+    total = re.search(
+        r"CPU time: ([\d,]+) seconds on this machine, and 98 seconds in 32 tests\n$", printed
+    )
+    assert int(total[1].replace(",", "")) >= int(now) - 7, (
+        "the machine had been busy for 7 seconds before"
+    )
 
 
 @pytest.mark.long

@@ -1,13 +1,12 @@
 """Starts many nodes that are expected to exit, one after the other, each as its own process.
 
-This program forks them, so they all inherit the limits under which a test runs it.
+They are forks of one server, so they all inherit the limits under which a test runs that server.
 """
 
-import json
 import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from pathlib import Path
+from contextlib import nullcontext
 from typing import NamedTuple
 
 from tests import forked
@@ -27,15 +26,11 @@ class Ended(NamedTuple):
 def start_all(
     nodes: Mapping[str, DaemonProcess], wrap: Callable[[Sequence[str]], list[str]] = list
 ) -> dict[str, Ended]:
-    """Start each node. `wrap`: changes the command that starts them."""
-    jobs = [(str(node.config), node.environment, str(node.output)) for node in nodes.values()]
-    command = wrap([sys.executable, "-m", "tests.fleet.starter", json.dumps(jobs)])
-    environment = next(iter(nodes.values())).environment
-    done = subprocess.run(
-        command, env=environment, stdout=subprocess.PIPE, check=True, timeout=ENOUGH * len(jobs)
-    )
-    codes = json.loads(done.stdout)
-    return {name: _ended(code, node) for code, (name, node) in zip(codes, nodes.items(), strict=True)}
+    """Start each node. `wrap`: changes the command of the server that starts them."""
+    usual = [sys.executable, "-m", "tests.fork_server"]
+    own_server = forked.open_server(wrap(usual), env=forked.ENVIRONMENT, cwd=forked.ROOT)
+    with nullcontext() if wrap(usual) == usual else own_server as server:
+        return {name: _ended(_run(node, server), node) for name, node in nodes.items()}
 
 
 def _ended(code: int, node: DaemonProcess) -> Ended:
@@ -44,20 +39,12 @@ def _ended(code: int, node: DaemonProcess) -> Ended:
     return Ended(code, [line for line in lines if line not in log], log)
 
 
-def _run(config: str, environment: Mapping[str, str], output: Path) -> int:
-    with output.open("ab") as log:
-        command = [sys.executable, "-m", "node", "--config", config]
-        node = forked.start(command, env=environment, stdout=log, stderr=log)
+def _run(node: DaemonProcess, server: str | None) -> int:
+    with node.output.open("ab") as log:
+        command = [sys.executable, "-m", "node", "--config", str(node.config)]
+        process = forked.start(command, env=node.environment, stdout=log, stderr=log, server=server)
     try:
-        return node.wait(ENOUGH)
+        return process.wait(ENOUGH)
     except subprocess.TimeoutExpired:
-        node.kill()
-        return node.wait(ENOUGH)
-
-
-if __name__ == "__main__":
-    jobs: list[tuple[str, dict[str, str], str]] = json.loads(sys.argv[1])
-    with forked.serving():
-        print(
-            json.dumps([_run(config, environment, Path(output)) for config, environment, output in jobs])
-        )
+        process.kill()
+        return process.wait(ENOUGH)

@@ -1,15 +1,13 @@
 """One real node with the GitHub stand-in, from a report to its issue. The test uses only the command line."""
 
-import signal
-import subprocess
 import sys
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
-import trio
 
+from tests import forked
 from tests.fleet.fleet import until
 from tests.fleet.harness import NO_TICKS
 from tests.integration.cli.test_cli import files_with
@@ -20,24 +18,22 @@ PATIENCE = 120.0  # seconds until a node listens or has ended
 
 
 @asynccontextmanager
-async def running(home: Home) -> AsyncGenerator[trio.Process]:
+async def running(home: Home) -> AsyncGenerator[None]:
     """Run `aggregator node` as a process, and stop it at the end."""
     command = [sys.executable, "-m", "node.cli", "--config", str(home.config), "node"]
-    log = home.path / "log"
-    with log.open("wb") as err:
-        process = await trio.lowlevel.open_process(
-            command, env=home.environment(), stderr=err, stdin=subprocess.DEVNULL
-        )
+    with (home.path / "log").open("wb") as log:
+        process = forked.start(command, env=home.environment(), stdout=log, stderr=log)
+
+    async def listens() -> bool:
+        assert process.poll() is None, log_of(home)
+        return home.ingest.exists()
+
     try:
-        with trio.fail_after(PATIENCE):
-            while not home.ingest.exists():
-                assert process.returncode is None, log.read_text()
-                await trio.sleep(0.05)
-        yield process
+        await until(listens, PATIENCE)
+        yield
     finally:
-        process.send_signal(signal.SIGTERM)
-        with trio.fail_after(PATIENCE):
-            assert await process.wait() == 0, log.read_text()
+        process.terminate()
+        assert process.wait(PATIENCE) == 0, log_of(home)
 
 
 def home_of(hub: Hub, path: Path) -> Home:
@@ -115,7 +111,7 @@ async def test_exec_reports_a_failure_and_a_mute_survives_a_restart(tmp_path: Pa
             ran: list[Ran] = []
             # the program waits at most 200 ms for the node
             while len(ran) < 3 or not any(NOTICE in each.err for each in ran):
-                ran.append(await home.run("exec", "--", sys.executable, "-c", "raise SystemExit(4)"))
+                ran.append(await home.run("exec", "--", "sh", "-c", "exit 4"))
                 assert ran[-1].code == 4
                 assert len(ran) < 20
 

@@ -13,9 +13,7 @@ from tests.fleet.filing_node import BY_HAND, FilingNode
 from tests.fleet.harness import ROOT
 from tests.fleet.shop import eventually
 
-IMPATIENT = """import runpy, node.tasks.misses as misses
-misses.PATIENCE, misses.LOOK = 0, 0.1
-runpy.run_module("node", run_name="__main__")"""
+IMPATIENT = ("-m", "tests.fleet.impatient_node")
 
 
 def run_job(node, name, *options, service="db"):
@@ -54,8 +52,7 @@ def test_machines_that_stop_are_listed_and_can_be_removed(shop, tmp_path):
             shown=node.story,
         )
 
-    node, now = FilingNode(tmp_path, shop, BY_HAND), time.time()
-    node.program = ("-c", IMPATIENT)
+    node, now = FilingNode(tmp_path, shop, BY_HAND, program=IMPATIENT), time.time()
     with node:
         for days_ago in range(10, -1, -1):
             for machine in ("web1", "web2", "web3") if days_ago > 1 else ("web1",):
@@ -85,8 +82,7 @@ def test_each_miss_gives_one_notification_and_its_issue_needs_no_tick(shop, tmp_
     told, soon = tmp_path / "told", ("--every", "1s", "--grace", "0")
     told.touch()
     notify = {"notify.command": ["sh", "-c", f"cat >> {told}"], "notify.interval": "1s"}
-    node = FilingNode(tmp_path, shop, {**BY_HAND, **notify})
-    node.program = ("-c", IMPATIENT)
+    node = FilingNode(tmp_path, shop, {**BY_HAND, **notify}, program=IMPATIENT)
     with node:
         run_job(node, "shard-1", *soon)
         run_job(node, "shard-2", *soon)

@@ -2,7 +2,6 @@
 
 import json
 import re
-import subprocess
 import sys
 from contextlib import ExitStack
 from random import Random
@@ -10,6 +9,7 @@ from random import Random
 import pytest
 
 from node.ingest.sentry import load_key
+from tests import forked
 from tests.fleet.founding import HOST, reserve
 from tests.fleet.shop import eventually
 from tests.seeds import seeds
@@ -103,9 +103,7 @@ def test_no_request_to_github_or_a_chat_has_a_planted_value(shop, start, tmp_pat
         ["ward.py", dsn],
         ["-m", "aggregator", "exec", "--", "sh", "load.sh", *values[-3:-1]],
     ):
-        subprocess.run(
-            [sys.executable, *command], env=node.environment, cwd=tmp_path, capture_output=True
-        )
+        forked.run([sys.executable, *command], env=node.environment, cwd=tmp_path)
 
     def read_filed():
         notes = map(json.loads, told.read_text().split("\n")[:-1])

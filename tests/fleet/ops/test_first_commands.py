@@ -16,6 +16,7 @@ import pytest
 from tests.fleet.harness import PATIENCE, ROOT
 from tests.fleet.shop import eventually
 from tests.integration.programs import PATIENT
+from tests.integration.run_cli import Home
 from tests.isolation import own_variables
 
 CRASH = "import aggregator; aggregator.install(service='oven', on_absent='drop'); 1 / 0"
@@ -59,6 +60,8 @@ class Shell:
         command = [*self.prefix, "-m", "aggregator", "node"]
         with subprocess.Popen(command, env=self.environment, stderr=subprocess.DEVNULL) as node:
             try:
+                # A command costs too much to repeat it while the node loads.
+                eventually(lambda: any(self.home.rglob("control.sock")), "the node has its socket")
                 eventually(lambda: self.run("errors").returncode == 0, "the node answers")
                 yield
             finally:
@@ -75,6 +78,7 @@ def home(tmp_path_factory):
 
 @pytest.mark.long
 def test_node_commands_and_library_find_each_other_without_a_runtime_directory(home):
+    """This is expensive because each command of the other user needs a new interpreter."""
     shell = Shell(home)
     assert "This machine is ready" in shell.run("init").stdout
     (home / "login").mkdir()
@@ -116,13 +120,13 @@ def test_init_and_doctor_say_if_the_node_cannot_create_its_sockets(home):
 
 
 @pytest.mark.long
-def test_second_init_knows_whether_issues_are_on(home):
-    shell = Shell(home)
-    assert "currently off" in shell.run("init").stdout
-    shell.run("config", "set", "filing.issues", "true")
-    assert "already on" in shell.run("init").stdout
-    shell.run("pause")
-    assert "currently paused" in shell.run("init").stdout
+async def test_second_init_knows_whether_issues_are_on(tmp_path):
+    home = Home(tmp_path, AGGREGATOR_NETWORK_ENABLED="false")
+    assert "currently off" in (await home.run("init")).out
+    await home.run("config", "set", "filing.issues", "true")
+    assert "already on" in (await home.run("init")).out
+    await home.run("pause")
+    assert "currently paused" in (await home.run("init")).out
 
 
 @pytest.mark.long

@@ -8,7 +8,12 @@ from tests.fleet.harness import DaemonProcess
 from tests.fleet.shop import eventually
 from tests.integration import programs
 
-BURST = 20_000  # with 100,000 a case can take longer than 3 s on a busy machine
+# A burst is larger than the library's queue, which holds 1,024 records. The library sends the first 1,000 errors of a
+# place singly, and these cost most of the time, so the smaller case lowers that number.
+BURSTS = [
+    pytest.param(2_400, "from aggregator.client import queue; queue.SINGLES = 100", id="2,400"),
+    pytest.param(20_000, "", id="20,000", marks=pytest.mark.slow),
+]
 CASES = {
     "identical": "capture()",
     "another number in each message": "capture()",
@@ -66,15 +71,17 @@ def loop(case: str) -> str:
 
 
 @pytest.mark.long
-def test_node_counts_every_error_of_a_burst(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("burst", "limits"), BURSTS)
+def test_node_counts_every_error_of_a_burst(tmp_path: Path, burst: int, limits: str) -> None:
+    """This is expensive because each of the six cases starts an interpreter."""
     with DaemonProcess(tmp_path) as node:
         for number, case in enumerate(CASES):
-            code = loop(case) + BURSTING.format(count=BURST, threads=8 if "threads" in case else 1)
-            ran = programs.run(tmp_path, code)
+            code = loop(case) + BURSTING.format(count=burst, threads=8 if "threads" in case else 1)
+            ran = programs.run(tmp_path, limits + code)
             assert (ran.stdout, ran.stderr) == ("True {}\n", ""), case
             # `flush` also returns True if records are in the spool, which the node reads soon.
-            eventually(lambda number=number: sum(node.counts().values()) >= BURST * (number + 1), case)
-            assert sum(node.counts().values()) == BURST * (number + 1), case
+            eventually(lambda number=number: sum(node.counts().values()) >= burst * (number + 1), case)
+            assert sum(node.counts().values()) == burst * (number + 1), case
 
 
 def test_node_counts_every_error_of_a_burst_during_a_crash(tmp_path: Path) -> None:

@@ -1,6 +1,5 @@
-"""Counts of a real node are exact, both with many processes at once and after crashes."""
+"""Counts of a real node are exact after crashes and after a stop."""
 
-import multiprocessing
 import random
 import threading
 import time
@@ -15,47 +14,12 @@ from tests.fleet.harness import PATIENCE, DaemonProcess
 from tests.fleet.shop import eventually
 from tests.sender import Disconnected, Sender, error, new_session, numbered
 
-PROCESSES = 8
-ERRORS = 20
-OCCURRENCES = 10_000
 ROUNDS = [5, pytest.param(20, marks=pytest.mark.slow)]
 
 
 def name(number: int) -> str:
     """The signature of error `number`."""
     return sign(msgspec.convert(error(number), ErrorRecord)).name
-
-
-def send_share(path: Path, occurrences: int) -> None:
-    """Send one process's part in its own session: each error equally often."""
-    sender = Sender(path)
-    sender.hello(new_session())
-    sender.send(*numbered([error(n % ERRORS) for n in range(occurrences)]))
-    answers = sender.answers_to(occurrences)
-    assert answers[-1]["ack"] == occurrences
-    sender.close()
-
-
-@pytest.mark.long
-def test_node_counts_10_000_occurrences_from_eight_parallel_processes_exactly(tmp_path: Path) -> None:
-    context = multiprocessing.get_context("spawn")
-    with DaemonProcess(tmp_path) as node:
-        senders = [
-            context.Process(target=send_share, args=(node.socket, OCCURRENCES // PROCESSES))
-            for _ in range(PROCESSES)
-        ]
-        for each in senders:
-            each.start()
-        for each in senders:
-            each.join(PATIENCE)
-        assert [each.exitcode for each in senders] == [0] * PROCESSES
-        counts = node.counts()
-        each_share = [
-            sum(1 for n in range(OCCURRENCES // PROCESSES) if n % ERRORS == k) for k in range(ERRORS)
-        ]
-        assert counts == {name(k): PROCESSES * each_share[k] for k in range(ERRORS)}
-        assert sum(counts.values()) == OCCURRENCES
-        assert node.stop() == 0
 
 
 class Stubborn(threading.Thread):

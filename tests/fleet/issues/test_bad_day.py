@@ -1,4 +1,4 @@
-"""An ordinary bad day on four real nodes, with the default thresholds and limits.
+"""An ordinary bad day on real nodes, with the default thresholds and limits.
 
 The database goes down, other bugs occur meanwhile, a fix is rolled out, and the backup fails every night.
 """
@@ -9,6 +9,7 @@ from contextlib import ExitStack
 import pytest
 import trio
 
+from tests import forked
 from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, together, until
 from tests.fleet.founding import NAMES, found
 from tests.fleet.shop import Shop
@@ -16,7 +17,6 @@ from tests.integration.hook import hook
 from tests.integration.standin import started
 
 HOUR, DAY = 3_600, 86_400
-MACHINES = NAMES[:4]
 SERVICES = ("web", "api", "worker")
 REFUSED = 'connection to server at "db" (10.0.0.5), port 5432 failed: Connection refused'
 
@@ -53,7 +53,7 @@ class Day:
     async def restart(self):
         """A node moves old counts to its history at the start, and otherwise by a timer that the test cannot move."""
         await together(lambda node: trio.to_thread.run_sync(node.kill), self.nodes)
-        await self.some.start(*MACHINES)
+        await self.some.start(*self.some.nodes)
 
     async def report(self, *records):
         for number, record in enumerate(records):
@@ -87,8 +87,8 @@ class Day:
         return [each for each in self.shop.issues() if words in each["title"]]
 
 
-async def database_goes_down(day, chat):
-    callers = [
+async def database_goes_down(day, chat, callers):
+    refusals = [
         raised(
             "OperationalError",
             REFUSED,
@@ -97,12 +97,12 @@ async def database_goes_down(day, chat):
             "query",
             service=SERVICES[n % 3],
         )
-        for n in range(30)
+        for n in range(callers)
     ]
     keys = [raised("KeyError", key, "main", "total", source=f"row[{key}]") for key in ("'tax'", "'sum'")]
     critical = raised("LedgerError", "the books do not balance", "main", severity="critical", count=1)
-    await day.report(*callers, *keys, critical, price_bug("1.0"))
-    await day.wait_count("", 100)
+    await day.report(*refusals, *keys, critical, price_bug("1.0"))
+    await day.wait_count("", 3 * callers + 10)
     await day.file_until(lambda: len(day.issues()) >= 5)
     titles = [each["title"] for each in day.issues()]
     kinds = ["KeyError", "KeyError", "LedgerError", "Outage", "ZeroDivisionError"]
@@ -110,7 +110,8 @@ async def database_goes_down(day, chat):
     assert len(set(titles)) == 5
     (outage,) = day.issues("Outage: no connection to db:5432")
     assert all(
-        words in outage["body"] for words in ("90 times", "**Errors:** 30", "shop.view", *SERVICES)
+        words in outage["body"]
+        for words in (f"{3 * callers} times", f"**Errors:** {callers}", "shop.view", *SERVICES)
     )
 
     async def has_told():
@@ -147,7 +148,7 @@ async def backup_fails_every_night(day):
         if night > 1:
             day.let_pass(DAY)
             await day.restart()
-        ran = await trio.run_process(command, env=environment, check=False, capture_stderr=True)
+        ran = await trio.to_thread.run_sync(lambda: forked.run(command, env=environment))
         assert ran.returncode == 2
         await day.wait_count("backup.sh", night)
         await day.file()
@@ -156,19 +157,22 @@ async def backup_fails_every_night(day):
 
 
 @pytest.mark.long
-async def test_bad_day_makes_one_issue_for_each_problem(tmp_path):
+@pytest.mark.parametrize(("machines", "callers"), [(2, 9), pytest.param(4, 30, marks=pytest.mark.slow)])
+async def test_bad_day_makes_one_issue_for_each_problem(tmp_path, machines, callers):
+    """This is expensive because it founds its own fleet, and restarts the fleet for each night."""
+    names = NAMES[:machines]
     with ExitStack() as reserved, started("--search-lag", "0") as hub, hook() as chat:
-        founded = found(tmp_path / "f", reserved, MACHINES, window=900)
+        founded = found(tmp_path / "f", reserved, names, window=900)
         settings = f'{SETTINGS}[notify]\ninterval = "1s"\n'
-        async with fleet(founded, hub, tmp_path, *MACHINES, settings=settings, start=()) as some:
+        async with fleet(founded, hub, tmp_path, *names, settings=settings, start=()) as some:
             day = Day(some, tmp_path)
             # One machine files and notifies. When clocks jump, several would each believe to be alone.
             day.nodes[0].environment["AGGREGATOR_NOTIFY_WEBHOOK"] = chat.url
             for node in day.nodes[1:]:
                 node.environment["AGGREGATOR_FILING_ISSUES"] = "false"
-            await some.start(*MACHINES)
+            await some.start(*names)
             await some.linked()
-            await database_goes_down(day, chat)
+            await database_goes_down(day, chat, callers)
             await fix_is_rolled_out(day)
             told = [line for line in chat.texts if "OperationalError" in line or "Outage: " in line]
             assert 2 <= len(told) <= 6, chat.texts

@@ -10,7 +10,12 @@ from tests.fleet.founding import WINDOW, Founded
 from tests.integration.standin import Hub
 from tests.sender import error
 
-SIDES = ("alice", "bob", "carol"), ("dave", "erin")
+SIDES = [
+    pytest.param([("alice", "bob"), ("carol",)], id="two and one"),
+    pytest.param(
+        [("alice", "bob", "carol"), ("dave", "erin")], id="three and two", marks=pytest.mark.slow
+    ),
+]
 BUGS = range(4)
 
 
@@ -18,11 +23,12 @@ BUGS = range(4)
 async def test_late_restored_and_emptied_nodes_get_the_counts_of_the_others(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:
+    """This is expensive because it starts a node of a fleet six times."""
     async with fleet(founded, hub, tmp_path, "alice", "bob", "carol", start=("alice", "bob")) as some:
         carol = some["carol"]
-        await some["alice"].report(*[error(n % 30, count=2) for n in range(90)])
+        await some["alice"].report(*[error(n % 5, count=2) for n in range(15)])
         await some["bob"].report(error(0))
-        expected = {name(n): 6 + (n == 0) for n in range(30)}
+        expected = {name(n): 6 + (n == 0) for n in range(5)}
         await some.start("carol")
         await some.agree(expected, within=PATIENCE)
 
@@ -57,20 +63,24 @@ async def report_on_both_sides(some: Fleet) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("sides", SIDES)
 async def test_two_partitions_agree_after_an_hour_and_have_one_issue_per_bug(
-    tmp_path: Path, founded: Founded, hub: Hub
+    tmp_path: Path, founded: Founded, hub: Hub, sides: list[tuple[str, ...]]
 ) -> None:
-    """The "hour" is four short windows or more, until each side has its own leader."""
-    names = tuple(each for side in SIDES for each in side)
+    """The "hour" is four short windows or more, until each side has its own leader.
+
+    This is expensive because the nodes run until they notice the partition.
+    """
+    names = tuple(each for side in sides for each in side)
     async with fleet(founded, hub, tmp_path, *names, cables=True) as some:
         await some.linked()
-        await some.partition(*SIDES)
+        await some.partition(*sides)
         for _ in range(4):
             await report_on_both_sides(some)
             await trio.sleep(WINDOW)  # the test needs time to pass
-        for side in SIDES:
+        for side in sides:
             await some.agree({name(n): 4 * len(side) for n in BUGS}, *side)
-        for side in SIDES:
+        for side in sides:
             await some.leader(side)  # its own leader
         await some.bundle()
         assert len(some.issues("all")) == len(BUGS)

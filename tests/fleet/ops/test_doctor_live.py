@@ -16,6 +16,7 @@ import structlog
 from node.cli.command import Cli, execute
 from node.cli.running.doctor import doctor
 from node.ops.live.run import STEPS
+from tests import forked
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import PATIENCE, eventually
 from tests.fleet.workflows import Workflows
@@ -50,12 +51,12 @@ class Live:
         assert not self.token or self.token[-12:] not in ran.out + ran.err
         return ran
 
-    def start(self, home, *flags):
-        command = ["/usr/bin/env", "--default-signal=HUP"]  # the tests may run under `nohup`
-        command += [sys.executable, "-m", "node.cli", "--config", os.devnull, "doctor", "--live"]
-        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        environment = Home(home, **self.variables).environment()
-        return subprocess.Popen([*command, self.shop.name, *flags], env=environment, text=True, **pipes)
+    def command(self, *flags):
+        program = [sys.executable, "-m", "node.cli", "--config", os.devnull]
+        return [*program, "doctor", "--live", self.shop.name, *flags]
+
+    def environment(self, home):
+        return Home(home, **self.variables).environment()
 
 
 @pytest.fixture
@@ -97,9 +98,9 @@ def assert_clean(shop):
 def test_check_asks_passes_and_leaves_no_ref(live, shop, tmp_path):
     Workflows(shop).red()
     newest, head = Workflows(shop).red(), Workflows(shop).green()["head_sha"]
-    with live.start(tmp_path) as process:
-        out, err = process.communicate("y\n", PATIENCE)
-    assert process.returncode == 0, out + err
+    done = forked.run(live.command(), env=live.environment(tmp_path), given="y\n")
+    out, err = done.stdout, done.stderr
+    assert done.returncode == 0, out + err
     assert "28 passed, 0 failed, 1 skipped" in out
     assert f"run {newest['id']} " in out
     assert live.token not in out + err
@@ -206,48 +207,68 @@ def test_lagging_reads_pass_with_a_note(live, shop):
     assert (ran.code, late) == (0, ["win a claim", "find the issue", "find the draft"])
 
 
-@pytest.mark.parametrize(
-    ("stop", "closes_output"),
-    [
-        (signal.SIGINT, False),
-        pytest.param(signal.SIGTERM, False, marks=pytest.mark.long),
-        pytest.param(signal.SIGHUP, True, marks=pytest.mark.long),
-    ],
-)
-@pytest.mark.long
-def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
-    # The last step waits for this log.
+def hold_last_step(shop):
+    """The last step waits for the log of this job."""
     Workflows(shop).run("failure", jobs=[{"name": "build", "conclusion": "failure", "log": None}])
-    with live.start(tmp_path, "--yes") as process:
+
+
+def send_during_last_step(shop, process, stop):
+    shop.wait_request("GET", "logs$")
+    assert len(refs(shop)) == 3
+    os.kill(process.pid, stop)
+    return process.wait(PATIENCE)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
+def test_signal_leaves_no_ref(live, shop, tmp_path, stop):
+    hold_last_step(shop)
+    command, environment = live.command("--yes"), live.environment(tmp_path)
+    with (tmp_path / "out").open("w") as out, (tmp_path / "err").open("w") as err:
+        process = forked.start(command, env=environment, stdout=out, stderr=err)
+    try:
+        assert send_during_last_step(shop, process, stop) == 128 + stop
+    finally:
+        process.kill()
+    assert "Interrupted: 25 passed, 0 failed, 3 skipped" in (tmp_path / "out").read_text()
+    assert_clean(shop)
+
+
+@pytest.mark.long
+def test_hangup_that_closes_the_output_leaves_no_ref(live, shop, tmp_path):
+    hold_last_step(shop)
+    # The tests may run under `nohup`.
+    command = ["/usr/bin/env", "--default-signal=HUP", *live.command("--yes")]
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen(command, env=live.environment(tmp_path), **pipes) as process:
         shop.wait_request("GET", "logs$")
-        assert len(refs(shop)) == 3
-        if closes_output:
-            process.stdout.close()
-            process.stderr.close()
-        process.send_signal(stop)
-        process.wait(PATIENCE)
-        if not closes_output:
-            assert process.returncode == 128 + stop
-            assert "Interrupted: 25 passed, 0 failed, 3 skipped" in process.stdout.read()
+        process.stdout.close()
+        process.stderr.close()
+        send_during_last_step(shop, process, signal.SIGHUP)
     assert_clean(shop)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "writes", [(4,), pytest.param(range(1, 30), marks=pytest.mark.long)], ids=["claim", "each"]
+    ("path", "numbers"),
+    [
+        pytest.param("/git/refs", (1, 3), id="claim and tag"),  # The second request loses the claim.
+        pytest.param("/issues", (1, 2), id="issue and duplicate"),
+        pytest.param("", range(1, 30), id="each", marks=pytest.mark.slow),
+    ],
 )
-def test_ctrl_c_while_a_write_is_under_way_leaves_nothing(live, shop, proxy, writes):
+def test_ctrl_c_while_a_write_is_under_way_leaves_nothing(live, shop, proxy, path, numbers):
     def interrupt_at(number):
         counter = itertools.count(1)
 
         def handle(request, send):
-            if request.method != "GET" and next(counter) == number:
+            if request.method != "GET" and request.url.endswith(path) and next(counter) == number:
                 os.kill(os.getpid(), signal.SIGINT)
             return send()
 
         return handle
 
-    for number in writes:
+    for number in numbers:
         proxy(interrupt_at(number))
         ran = live.run()
         assert (ran.code, ran.json["interrupted"], steps(ran, "failed")) == (130, True, {})

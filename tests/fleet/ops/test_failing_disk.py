@@ -123,6 +123,10 @@ sys.stdin.readline()
 aggregator.flush(10)
 print(json.dumps(aggregator.statistics()), flush=True)
 """
+LITTLE_MEMORY = """
+from aggregator.client import outbox, queue
+outbox.MEMORY_BYTES, queue.RECORDS = 64 * 1024, 64
+"""
 
 
 @pytest.mark.long
@@ -142,16 +146,20 @@ def test_programs_continue_while_the_disk_of_the_node_is_full(tmp_path: Path) ->
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    ("limits", "count"),
+    [(LITTLE_MEMORY, 200), pytest.param("", 2_000, marks=pytest.mark.slow)],
+    ids=["lowered limits", "shipped limits"],
+)
 def test_program_with_a_full_spool_keeps_records_in_memory_and_counts_dropped_ones(
-    tmp_path: Path,
+    tmp_path: Path, limits: str, count: int
 ) -> None:
-    count = 2_000
     # After the disk is freed, it must have room for all records that the program keeps in memory.
     with disk_of(tmp_path / "spool", size=8 * 1024 * 1024) as disk:
         small = isinstance(disk, Small)
         if small:
             disk.fill(0)
-        with programs.start(tmp_path, REPORTING.format(count=count)) as program:
+        with programs.start(tmp_path, limits + REPORTING.format(count=count)) as program:
             assert program.stdin
             assert program.stdout
             if not small:

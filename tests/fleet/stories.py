@@ -37,6 +37,7 @@ def tell(
                 return f"{name}: {wrong}\n{node.story()}"
         return ""
 
+    hub.steer("/requests", method="DELETE")  # Some stories poll this list, so it should be short.
     with ThreadPoolExecutor(AT_ONCE) as pool:
         running = [pool.submit(one, number, *each) for number, each in enumerate(stories.items())]
         return [wrong for each in running if (wrong := each.result())]

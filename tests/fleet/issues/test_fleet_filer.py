@@ -62,7 +62,10 @@ async def file_all(some: Fleet, *names: str, issues: int) -> None:
 async def test_only_the_filer_sends_requests_until_it_is_killed(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:
-    """Uses the default periods. `tests/integration/cluster/test_election.py` tests the time of a takeover."""
+    """Uses the default periods. `tests/integration/cluster/test_election.py` tests the time of a takeover.
+
+    This is expensive because three nodes run until they notice the kill.
+    """
     async with fleet(founded, hub, tmp_path, *NAMES) as some:
         await some.linked()
         first = await some.leader()

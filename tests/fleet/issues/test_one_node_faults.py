@@ -113,13 +113,17 @@ def goes_wrong(case: Case) -> Story:
 
 @pytest.mark.long
 def test_node_shows_the_reason_of_a_single_fault_and_recovers(hub: Hub, tmp_path: Path) -> None:
-    """Without ticks, because an early bundle could recover before the test has checked the reason."""
+    """Without ticks, because an early bundle could recover before the test has checked the reason.
+
+    This is expensive because each fault has its own node.
+    """
     stories = {str(case): goes_wrong(case) for case in ONCE}
     assert tell(hub, tmp_path, stories, BY_HAND | QUICK_TAKEOVER) == []
 
 
 @pytest.mark.long
 def test_node_shows_the_reason_of_a_lasting_fault_until_it_ends(hub: Hub, tmp_path: Path) -> None:
+    """This is expensive because each fault has its own node."""
     stories = {str(case): goes_wrong(case) for case in UNTIL_CLEARED}
     assert tell(hub, tmp_path, stories) == []
 

@@ -14,7 +14,7 @@ import pytest
 
 from tests.fleet.conftest import Start
 from tests.fleet.filing_node import PATIENT_TAKEOVER, QUICK_TAKEOVER, FilingNode
-from tests.fleet.shop import Shop, count_in, eventually
+from tests.fleet.shop import PATIENCE, Shop, count_in, eventually
 from tests.fleet.stories import Story, tell
 from tests.integration.standin import Hub
 from tests.sender import error
@@ -50,7 +50,11 @@ def stop_at(shop: Shop, step: Step, how: tuple[str, float], begin: Callable[[], 
     fault, seconds = how
     shop.fault(fault, step.method, step.path, seconds=seconds, skip=step.nth - 1)
     begin()
-    eventually(lambda: fault in shop.switches(step.method, step.path), f"{fault} at {step.name}")
+    # The pauses do not grow here, because under `QUICK_TAKEOVER` the node gives up the step after a second.
+    end = time.monotonic() + PATIENCE
+    while fault not in shop.switches(step.method, step.path):
+        assert time.monotonic() < end, f"no {fault} at {step.name}"
+        time.sleep(0.1)
 
 
 def assert_one(shop: Shop, node: FilingNode, count: int) -> None:
@@ -93,6 +97,7 @@ def has_lost_move(shop: Shop) -> bool:
 
 @pytest.mark.long
 def test_node_killed_before_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
+    """This is expensive because it starts a node twice for each step."""
     assert (
         tell(hub, tmp_path, {step.name: killed_at(step, BEFORE) for step in STEPS}, QUICK_TAKEOVER) == []
     )
@@ -100,6 +105,7 @@ def test_node_killed_before_any_step_creates_one_issue(hub: Hub, tmp_path: Path)
 
 @pytest.mark.long
 def test_node_killed_after_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
+    """This is expensive because it starts a node twice for each step."""
     assert (
         tell(hub, tmp_path, {step.name: killed_at(step, AFTER) for step in STEPS}, QUICK_TAKEOVER) == []
     )
@@ -113,6 +119,7 @@ def test_node_killed_while_it_records_its_issue_creates_one_issue(hub: Hub, tmp_
 
 @pytest.mark.long
 def test_delayed_write_of_a_dead_node_causes_no_second_issue(hub: Hub, tmp_path: Path) -> None:
+    """This is expensive because it starts a node twice for each write."""
     stories = {step.name: killed_at(step, IN_FLIGHT) for step in WRITES}
     assert tell(hub, tmp_path, stories, PATIENT_TAKEOVER) == []
 

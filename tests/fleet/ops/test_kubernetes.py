@@ -92,6 +92,7 @@ def wait_control(pod):
 @needs_root
 @needs_sandbox
 def test_pods_found_a_fleet_that_gets_the_last_error_of_a_job(tmp_path_factory):
+    """This is expensive because each node and command in a container needs a new interpreter."""
     with ExitStack() as stack:
         service, full = read_manifests("full-nodes.yaml", reserve(stack))
         cluster = Cluster(tmp_path_factory.mktemp("k"), stack, service)

@@ -57,6 +57,7 @@ def find_row(machine, kind):
 
 @pytest.mark.long
 def test_each_team_gets_its_own_alerts_and_issues_and_staging_gets_no_issue(machines, shop, chats):
+    """This is expensive because it founds a fleet of three nodes, and runs about twenty commands."""
     filer, ledger, stage = machines
 
     def heard(team):

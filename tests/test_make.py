@@ -50,6 +50,38 @@ def test_setup_installs_every_extra_and_all_that_other_targets_need(tmp_path: Pa
     assert list_packages(tmp_path, "setup") == list_packages(tmp_path, *stamps) == everything
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("target", "fetches"), [("test", False), ("pytest", True), ("setup-tests", True)]
+)
+def test_only_the_long_tests_wait_for_the_packages_that_tests_install(
+    tmp_path: Path, target: str, fetches: bool
+) -> None:
+    command = ["make", "--dry-run", "--always-make", f"VENV={tmp_path}", target]
+    recipes = subprocess.check_output(command, cwd=ROOT, text=True)
+    assert ("-m pip download" in recipes, "retry.sh npm ci" in recipes) == (fetches, fetches)
+
+
+@pytest.mark.long
+def test_setup_for_the_tests_leaves_nothing_for_their_stages_to_install(tmp_path: Path) -> None:
+    def list_stamps(*targets: str) -> set[str]:
+        command = ["make", "--dry-run", "--always-make", f"VENV={tmp_path}", *targets]
+        return set(re.findall(r"(?m)^touch (.*)", subprocess.check_output(command, cwd=ROOT, text=True)))
+
+    assert list_stamps("setup-tests") == list_stamps("style", "types", "rules", "test", "pytest")
+
+
+@pytest.mark.parametrize(("failures", "runs", "status"), [(0, 1, 0), (2, 3, 0), (3, 3, 1)])
+def test_download_is_tried_up_to_three_times(
+    tmp_path: Path, failures: int, runs: int, status: int
+) -> None:
+    (tmp_path / "sleep").symlink_to("/bin/true")
+    download = f'echo >>runs; test "$(wc -l <runs)" -gt {failures}'
+    command = ["sh", ROOT / "tools/retry.sh", "sh", "-c", download]
+    done = subprocess.run(command, cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.defpath}"})
+    assert (len((tmp_path / "runs").read_text()), done.returncode) == (runs, status)
+
+
 def test_package_that_is_not_locked_is_refused() -> None:
     with pytest.raises(SystemExit, match="lacks rough"):
         select(["rough"])

@@ -129,7 +129,7 @@ def test_invite_prints_only_the_invitation_to_standard_output(tmp_path: Path):
     assert f"/ip4/192.0.2.7/tcp/4001/p2p/{alice.fleet.member.peer}" in ran.err
     assert ran.out.strip() not in ran.err
     assert alice.do(invite, expires="soon").code == alice.do(invite, expires="yesterday").code == 2
-    assert alice.do(invite, expires="1 month").code == 0
+    assert alice.do(invite, expires="1 month", address=[WHERE]).code == 0
 
 
 def test_join_needs_an_answer_unless_it_is_untested(tmp_path: Path):

@@ -71,7 +71,7 @@ def _create_settings(config_home: Path) -> None:
     settings = config_home / "error-aggregator" / "config.toml"
     settings.parent.mkdir(parents=True)
     settings.touch()
-    # Tests that install packages may need the developer's package index.
+    # Slow tests that install packages may need the developer's package index.
     usual = Path(os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config"))
     for installer in ("pip", "uv"):
         (config_home / installer).symlink_to(usual / installer)

@@ -1,4 +1,4 @@
-"""Runs the peer in `tests/javascript` and installs its packages. Node.js comes with pyright or from the system."""
+"""Runs the peer in `tests/javascript`. Node.js comes with pyright or from the system."""
 
 import hashlib
 import importlib.util
@@ -57,8 +57,11 @@ def commands() -> tuple[list[str], list[str]]:
     return [node], [npm]
 
 
-def install(npm: Sequence[str], folder: Path = PEER) -> None:
-    """Install exactly the versions of the lock file in `folder`, once for each lock file."""
+def install(npm: Sequence[str], folder: Path) -> None:
+    """Install exactly the versions of the lock file in `folder`, once for each lock file.
+
+    This downloads them, so only `make compatibility` uses it.
+    """
     lock = hashlib.sha256((folder / "package-lock.json").read_bytes()).hexdigest()
     stamp = folder / "node_modules" / ".installed"
     if stamp.exists() and stamp.read_text() == lock:

@@ -2,12 +2,16 @@
 
 import io
 import zipfile
-from collections.abc import Generator, Mapping
+from collections.abc import Callable, Generator, Mapping
 from contextlib import contextmanager
 from html import escape
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from threading import Thread
+from urllib.parse import unquote, urlsplit
+
+# Only this form of a page tells pip the dates of releases.
+_JSON_PAGE = "application/vnd.pypi.simple.v1+json"
 
 
 def wheel(name: str, version: str, module: str | Path, code: str = "", metadata: str = "") -> bytes:
@@ -44,21 +48,40 @@ def package_index(
         python = escape(str(rest[-1]).partition("Requires-Python: ")[2])
         link = f'<a href="/{file}" data-requires-python="{python}">{file}</a>'
         files[page] = files.get(page, b"") + link.encode()
+    with serve_files(files.get) as url:
+        yield f"{url}/simple"
+
+
+@contextmanager
+def serve_files(find: Callable[[str], bytes | None]) -> Generator[str]:
+    """The address of a web server that asks `find` for the content of each path. It also answers as a proxy."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            content = files.get(self.path)
+            content = find(unquote(urlsplit(self.path).path))
             self.send_response(200 if content is not None else 404)
-            self.send_header("Content-Type", "text/html")
+            is_json = content is not None and content.startswith(b"{")
+            self.send_header("Content-Type", _JSON_PAGE if is_json else "text/html")
+            self.send_header("Content-Length", str(len(content or b"")))
             self.end_headers()
-            self.wfile.write(content or b"")
+            if content and self.command == "GET":
+                self.wfile.write(content)
+
+        def do_HEAD(self) -> None:
+            self.do_GET()
+
+        def do_CONNECT(self) -> None:
+            """Yarn asks for a tunnel even without TLS. That tunnel leads to this server."""
+            self.close_connection = not self.path.endswith(":80")
+            self.send_response(403 if self.close_connection else 200)
+            self.end_headers()
 
         def log_message(self, format: str, *args: object) -> None:
             """Be quiet."""
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        Thread(target=server.serve_forever, daemon=True).start()
+        Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         try:
-            yield f"http://127.0.0.1:{server.server_port}/simple"
+            yield f"http://127.0.0.1:{server.server_port}"
         finally:
             server.shutdown()

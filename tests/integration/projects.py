@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 
 import msgspec
@@ -19,10 +20,11 @@ from node.pulls.agent.access import plan_access
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import PATIENT, ROOT, environment
 from tests.integration.pulls.test_sandbox import TOP, entry, pack
+from tests.packages.registry import serve_registry
 from tests.unit.pulls.fixers.test_python_package import Files
 
 EXEC = (sys.executable, "-m", "aggregator", "exec", "--")
-# This machine may need them to reach PyPI and npm.
+# Slow tests download packages, and this machine may need these variables to reach PyPI and npm.
 INDEX = {
     name: os.environ[name]
     for name in (
@@ -34,9 +36,8 @@ INDEX = {
     )
     if name in os.environ
 }
-INDEX["PIP_COMPILE"] = (
-    "0"  # A check imports few of the modules that it installs, and compiling all takes seconds.
-)
+# A check imports few of the modules that it installs, and compiling all takes seconds.
+INDEX["PIP_COMPILE"] = "0"
 
 
 def record_crash(files: Files, *command: str) -> ErrorRecord:
@@ -52,12 +53,18 @@ def record_crash(files: Files, *command: str) -> ErrorRecord:
     return finish(redact_in_steps(record, {}))
 
 
-async def check_fix(fix: Fix, files: Files, *extra: Command, models=(), **variables: str) -> Checked:
-    """The variables are listed in `pulls.environment`. `models` are those of the built-in agent."""
-    variables = INDEX | variables
-    config = Pulls(environment=tuple(variables), engine=() if models else ("engine",))
-    variables, network = plan_access(config, variables, models)
-    with tempfile.TemporaryDirectory() as folder:
+async def check_fix(
+    fix: Fix, files: Files, *extra: Command, models=(), served=None, online=False, **variables: str
+) -> Checked:
+    """The variables are listed in `pulls.environment`. `models` are those of the built-in agent.
+
+    Packages come from a registry on loopback, which also has the files in `served`. Only a slow test may be `online`.
+    """
+    registry = nullcontext(INDEX) if online else serve_registry(served)
+    with registry as index, tempfile.TemporaryDirectory() as folder:
+        variables = index | variables
+        config = Pulls(environment=tuple(variables), engine=() if models else ("engine",))
+        variables, network = plan_access(config, variables, models)
         entries = (entry(f"{TOP}/{path}", text.encode()) for path, text in files.items())
         return await sandbox.check(fix, pack(Path(folder), *entries), variables, extra, network)
 

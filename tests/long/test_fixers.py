@@ -53,14 +53,14 @@ async def write_lock(files: Files, path: str, *lines: str) -> Files:
     """`files` with the lock file that the lines of a shell script write."""
     others = {name: text for name, text in files.items() if name != path}
     fix = Fix(fixer="", title="", reason="", edit=(script("", *lines),), check=(("test", "-e", path),))
-    return others | changed_files(await check_fix(fix, others))
+    return others | changed_files(await check_fix(fix, others, online=True))
 
 
 async def repair(record: ErrorRecord, files: Files, failure: str = "") -> Files:
     """The files that the fix changes. Without them, the check must print `failure`."""
     fix = find_fix(record, Checkout(files))
     assert fix is not None, record
-    checked = await check_fix(fix, files)
+    checked = await check_fix(fix, files, online=True)
     changed = changed_files(checked)
     assert failure in checked.output_before
     return changed

@@ -4,14 +4,13 @@ import re
 import threading
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 
 import pytest
 
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
-from tests.fleet import javascript
 from tests.fleet.shop import eventually
+from tests.packages import find_node_modules
 from tests.web.browser import BLANK, browser, printed, visit
 from tests.web.month import NOTABLE, name_of, occurrence_of, outage
 from tests.web.stage import expect, shop_fleet, web_process
@@ -32,9 +31,7 @@ def nodes(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def packages():
-    folder = Path(__file__).parent
-    javascript.install(javascript.commands()[1], folder)
-    return folder / "node_modules"
+    return find_node_modules("web")
 
 
 def state_on(node, place):

@@ -1,4 +1,7 @@
-"""Pip installs the wheel with one extra into an empty environment, and the commands of that extra run there."""
+"""Pip installs the wheel with one extra into an empty environment, and the commands of that extra run there.
+
+A test takes several CPU seconds, because it runs the real pip, and each command starts a new interpreter.
+"""
 
 import json
 import os

@@ -3,6 +3,7 @@
 The new environment borrows the dependencies of this one, so no registry is needed.
 """
 
+import os
 import re
 import shutil
 import subprocess
@@ -33,6 +34,12 @@ def run(*command, **options):
     return done.stdout
 
 
+def run_pip(python, *arguments, cwd):
+    """It ignores this machine's settings for pip."""
+    variables = os.environ | {"PIP_CONFIG_FILE": os.devnull}
+    run(python, "-m", "pip", "--isolated", *arguments, *OFFLINE, cwd=cwd, env=variables)
+
+
 @pytest.fixture(scope="module")
 def source(tmp_path_factory):
     folder = tmp_path_factory.mktemp("source")
@@ -58,7 +65,7 @@ def source(tmp_path_factory):
 def wheel(source):
     (source / "build/lib/node").mkdir(parents=True)
     (source / "build/lib/node/of_an_earlier_build.py").touch()
-    run(sys.executable, "-m", "pip", "wheel", *OFFLINE, ".", cwd=source)
+    run_pip(sys.executable, "wheel", ".", cwd=source)
     return next(source.glob("*.whl"))
 
 
@@ -82,12 +89,13 @@ def test_wheel_has_every_file_of_the_program(source, wheel):
 def test_installation_creates_an_issue_serves_the_page_and_has_units(
     kind, source, wheel, shop, tmp_path
 ):
+    """It takes several CPU seconds, because the installed program starts in new interpreters, without bytecode."""
     home = tmp_path / "my 100% venv"
     venv.create(home, symlinks=True)
     (next(home.glob("lib/*/site-packages")) / "borrowed.pth").write_text(sysconfig.get_path("purelib"))
     python, command = home / "bin/python", home / "bin/aggregator"
     wanted = wheel if kind == "wheel" else f"git+{source.as_uri()}"
-    run(python, "-m", "pip", "install", "--ignore-installed", *OFFLINE, wanted, cwd=tmp_path)
+    run_pip(python, "install", "--ignore-installed", "--no-compile", wanted, cwd=tmp_path)
 
     node = FilingNode(tmp_path, shop, BY_HAND)
     node.program = ("-c", "import os, sys; os.execv(sys.argv[1], sys.argv[1:])", str(command), "node")

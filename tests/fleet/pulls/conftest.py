@@ -1,4 +1,4 @@
-"""The coding agent's environment, which takes more than a minute of CPU time to install."""
+"""The coding agent's environment, which takes about half a minute of CPU time to install from the fetched wheels."""
 
 import fcntl
 import os
@@ -12,7 +12,7 @@ from node.sandbox.check import _build_toolbox
 from node.sandbox.network.gateway import Gateway, Network
 from node.sandbox.start import LIMITS
 from node.sandbox.toolbox import open_toolbox
-from tests.integration.projects import INDEX
+from tests.packages.registry import serve_registry
 
 
 @pytest.fixture(scope="session")
@@ -30,7 +30,9 @@ def agent_cache(tmp_path_factory):
 
 
 async def read_toolbox(cache):
-    build = partial(_build_toolbox, environment=INDEX, gateway=Gateway(Network(), INDEX), limits=LIMITS)
-    async with open_toolbox(agent_toolbox({"XDG_CACHE_HOME": str(cache)}), build) as archive:
-        assert archive, "the agent could not be installed; the log has the reason"
-        return archive.read()
+    with serve_registry() as index:
+        gateway = Gateway(Network(), index)
+        build = partial(_build_toolbox, environment=index, gateway=gateway, limits=LIMITS)
+        async with open_toolbox(agent_toolbox({"XDG_CACHE_HOME": str(cache)}), build) as archive:
+            assert archive, "the agent could not be installed; the log has the reason"
+            return archive.read()

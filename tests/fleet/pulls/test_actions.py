@@ -13,17 +13,22 @@ from tests.fleet.shop import eventually
 from tests.fleet.workflows import comments, failing, job_log, labels
 from tests.isolation import own_variables
 from tests.needs import needs_sandbox
+from tests.packages import QUICK_VENV
 from tests.unit.ci_logs import CHANGED_PACKAGES, install_step
 
 pytestmark = pytest.mark.long
 
 ALL, ONLY_REPORT = ["success"] * 3, ["success", "skipped", "skipped"]
+WORKFLOW = ".github/workflows/ci.yml"
 FILES = {
-    ".github/workflows/ci.yml": "name: CI\non: push\njobs:\n  build:\n    runs-on: ubuntu-24.04\n    steps:\n"
+    WORKFLOW: "name: CI\non: push\njobs:\n  build:\n    runs-on: ubuntu-24.04\n    steps:\n"
     "      - run: ./build.sh\n      - run: python -m unittest\n",
     "build.sh": "#!/bin/sh\n",
     "db/schema.sql": "--\n",
+    **QUICK_VENV,
 }
+# An engine needs a workflow whose steps can run, or else a guessed check would download pytest.
+ONLY_TESTS = {WORKFLOW: FILES[WORKFLOW].replace("      - run: ./build.sh\n", "")}
 DENIED = job_log(
     "/home/runner/work/_temp/a.sh: line 1: ./build.sh: Permission denied", command="./build.sh"
 )
@@ -70,7 +75,7 @@ def test_only_a_manual_start_tries_again_and_an_engine_gets_no_token(ci, shop):
     test = "import unittest, cart\nclass Cart(unittest.TestCase):\n  def test_total(self): assert cart.TOTAL == 42\n"
     ci.context["secrets.ERROR_AGGREGATOR_PACKAGE_TOKEN"] = "for-the-private-copy"
     engine = "env | grep -q TOKEN || echo 'TOTAL = 42' >cart.py"
-    ci.push({"cart.py": "TOTAL = 41\n", "test_cart.py": test, "engine.sh": engine})
+    ci.push({"cart.py": "TOTAL = 41\n", "test_cart.py": test, "engine.sh": engine} | ONLY_TESTS)
     red = ci.red(
         log=job_log(
             "FAIL: test_total (test_cart.Cart.test_total)",
@@ -97,7 +102,7 @@ def test_engine_gets_a_second_turn_and_a_manual_start_tells_it_the_last_refusal(
     engine = """echo 'TOTAL = 42' >cart.py
     sed -n '/^# An earlier attempt/,/^]/p' "$1" | grep test_tax && grep 'second turn' "$1" && echo 'TAX = 1' >>cart.py
     true"""
-    ci.push({"cart.py": "TOTAL = TAX = 1\n", "test_cart.py": test, "engine.sh": engine})
+    ci.push({"cart.py": "TOTAL = TAX = 1\n", "test_cart.py": test, "engine.sh": engine} | ONLY_TESTS)
     ci.workflow["env"]["AGGREGATOR_PULLS_ENGINE"] = "sh,engine.sh"
     failure = "FAIL: test_total (test_cart.Cart.test_total)"
     red = ci.red(log=job_log(failure, "AssertionError", command="python -m unittest"))
@@ -246,7 +251,7 @@ def test_issue_and_engine_get_the_changed_packages_of_the_first_red_run(ci, shop
     failure = job_log(
         "FAIL: test_total (test_cart.Cart.test_total)", "AssertionError", command="python -m unittest"
     )
-    ci.push({"cart.py": "TOTAL = 41\n", "test_cart.py": test, "engine.sh": engine})
+    ci.push({"cart.py": "TOTAL = 41\n", "test_cart.py": test, "engine.sh": engine} | ONLY_TESTS)
     ci.run("success", log=install_step("uv-sync", "green"))
     assert ci.start(ci.run("failure", log=install_step("uv-sync", "red") + failure)) == ALL
     ci.workflow["env"]["AGGREGATOR_PULLS_ENGINE"] = "sh,engine.sh"

@@ -1,4 +1,4 @@
-"""The real mini-swe-agent in the real sandbox, with a scripted model on loopback. Each node installs it."""
+"""The real mini-swe-agent in the real sandbox, with a scripted model on loopback. Each node downloads it."""
 
 import json
 import subprocess
@@ -112,7 +112,7 @@ async def test_model_without_a_price_stops_after_50_steps_and_its_fallback_at_th
             LanguageModel("openai/gpt-5", paid, Secret(KEY)),
         ]
         fix = engine_fix(agent_command(0.0003), ("true",), RECORD)
-        checked = await check_fix(fix, PROJECT, models=models)
+        checked = await check_fix(fix, PROJECT, models=models, online=True)
     assert (len(steps), len(calls)) == (50, 3), checked.output
     assert "gpt-5 reached pulls.cost_per_attempt" in checked.output
 

@@ -37,6 +37,7 @@ async def run_agent(cache, *commands):
 
 @pytest.mark.long
 async def test_second_turn_repairs_the_test_that_the_first_one_broke(agent_cache):
+    """It takes many CPU seconds, because each turn unpacks the real agent and imports LiteLLM."""
     checked, requests = await run_agent(agent_cache, *FIRST_TURN, REPAIR, EXPLAIN)
     assert (why_wrong(checked), why_doubt(checked), checked.cents) == ("", "", 6)
     assert ["0 != 1" in each for each in requests] == [False] * 3 + [True] * 3

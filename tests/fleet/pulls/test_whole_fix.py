@@ -7,7 +7,6 @@ import pytest
 
 from tests.fleet.filing_node import EAGER
 from tests.fleet.shop import eventually
-from tests.integration.projects import INDEX
 from tests.integration.pulls.fixers.test_engine import (
     EXPLAIN,
     FINISH,
@@ -33,6 +32,8 @@ SCRIPT = (
 
 
 def test_fix_is_followed_from_its_draft_to_its_revert(shop, start, agent_cache):
+    """It takes many CPU seconds, because each of three rounds unpacks the real agent and imports LiteLLM."""
+
     def steer(path, **fields):
         return shop.hub.steer(path, {"repository": shop.name, **fields})
 
@@ -65,9 +66,8 @@ def test_fix_is_followed_from_its_draft_to_its_revert(shop, start, agent_cache):
                 "pulls.repositories": [shop.name],
                 "pulls.model": "openai/gpt-5",
                 "pulls.check": ["python3", "-m", "unittest"],
-                "pulls.environment": list(INDEX),
             },
-            environment=variables | INDEX,
+            environment=variables,
             program=EAGER,
         )
         node.report(ERROR | {"release": "1"})

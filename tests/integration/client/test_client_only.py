@@ -29,9 +29,8 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (wheel,) = folder.glob("*.whl")
     venv.create(folder / "venv", symlinks=True)
     pip = [sys.executable, "-m", "pip", "--python", str(folder / "venv" / "bin" / "python")]
-    subprocess.run(
-        [*pip, "install", "--no-deps", "--no-compile", str(wheel)], check=True, capture_output=True
-    )
+    install = [*pip, "install", "--no-index", "--no-deps", "--no-compile", str(wheel)]
+    subprocess.run(install, env={"PIP_CONFIG_FILE": os.devnull}, check=True, capture_output=True)
     return folder / "venv"
 
 

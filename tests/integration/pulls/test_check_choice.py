@@ -10,6 +10,7 @@ from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROJECT, PROVE, REPAIR
 from tests.integration.pulls.test_workplace import UNITTEST, plan
 from tests.needs import needs_sandbox
+from tests.packages import QUICK_VENV
 from tests.unit.pulls.test_suggested_check import job, project
 
 pytestmark = [pytest.mark.long, needs_sandbox]
@@ -24,6 +25,12 @@ async def test_draft_has_the_note_only_if_the_first_check_cannot_run(check, is_n
     checked = await check_fix(fix, PROJECT)
     assert why_wrong(checked) == ""
     assert [each.text for each in describe_origin(fix, checked)].count("It is a guess.") == is_noted
+
+
+async def test_guessed_check_installs_pytest_and_runs_the_tests():
+    checked = await check_fix(plan(suggest_check(PROJECT), edit=()), PROJECT | QUICK_VENV)
+    assert (checked.cannot_run, checked.tests_run) == ("", 1)
+    assert "1 passed" in checked.output_before
 
 
 @pytest.mark.parametrize("is_suggested", [True, False])

@@ -1,6 +1,5 @@
 """With real runners: an honest fix needs no approval, and any other one says why it does."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -9,15 +8,15 @@ from msgspec.structs import replace
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.fix import script
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from tests.integration.npm_packages import serve_installed
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROJECT, PROVE, REPAIR
 from tests.integration.pulls.test_workplace import CASE, NOTE, UNITTEST, plan
 from tests.needs import needs_sandbox
+from tests.packages.prepared import LINK_NPM, prepare_npm, prepare_python, unpack
 
 pytestmark = [pytest.mark.long, needs_sandbox]
 
-PYTEST = "pip install -q pytest==8.3.5; python -m pytest -q"
+PYTEST = f"{unpack('~/.local')}; python -m pytest -q"
 PLAIN = """for each in test_*.py; do python -c "from ${each%.py} import *; 'T' in dir() and T().test_it()"; done"""
 UNPROVEN = "no test failed with the reported `%s` before the change"
 EMPTY = (
@@ -43,8 +42,8 @@ def add_test(body="assert.equal(shop.size({}), 0)", title="no items"):
     return append("a.test.js", f'test("{title}", () => {body});')
 
 
-async def find_doubt(fix, files, **variables):
-    checked = await check_fix(fix, files, **variables)
+async def find_doubt(fix, files, served=None):
+    checked = await check_fix(fix, files, served=served)
     assert why_wrong(checked) == ""
     assert why_doubt(checked) or "Without the change" in checked.proof.sentence
     return why_doubt(checked)
@@ -70,7 +69,8 @@ async def test_python_test_must_show_the_error(check, body, is_proof):
         "\n", "\n        "
     )
     fix = plan(check, REPAIR, "echo NEW = 1 >>mean.py", append("test_new.py", test))
-    assert await find_doubt(fix, PROJECT) == ("" if is_proof else UNPROVEN % "ZeroDivisionError")
+    served = prepare_python("pytest==8.3.5") if check == PYTEST else None
+    assert await find_doubt(fix, PROJECT, served) == ("" if is_proof else UNPROVEN % "ZeroDivisionError")
 
 
 @pytest.mark.parametrize("reporter", ["tap", "spec"])
@@ -107,15 +107,13 @@ async def test_runner_of_node_is_judged_by_its_output_and_its_old_files(reporter
 
 
 @pytest.mark.parametrize("body", ["shop.size({})", "expect(() => shop.size({})).not.toThrow()"])
-@pytest.mark.parametrize(
-    ("packages", "command"), [({"jest": "29.7.0"}, "jest"), ({"vitest": "2.1.9"}, "vitest --globals")]
-)
-async def test_jest_and_vitest_show_the_error(packages, command, body):
-    files = {"package.json": json.dumps({"devDependencies": packages}), "size.js": SHOP["size.js"]}
+@pytest.mark.parametrize(("folder", "command"), [("jest-29", "jest"), ("vitest-2", "vitest --globals")])
+async def test_jest_and_vitest_show_the_error(folder, command, body):
+    """It takes several CPU seconds, because the sandbox starts the real runner three times."""
+    files = {"package.json": "{}", "size.js": SHOP["size.js"]}
     test = append("a.test.js", 'const shop = require("./size.js");'), add_test(f"void {body}")
-    with serve_installed(packages) as (install, variables):
-        fix = plan(f"{install} && npx {command}", GUARD, *test, record=NO_ITEMS)
-        assert await find_doubt(fix, files, **variables) == EMPTY
+    fix = plan(LINK_NPM + command, GUARD, *test, record=NO_ITEMS)
+    assert await find_doubt(fix, files, prepare_npm(folder)) == EMPTY
 
 
 async def test_test_that_ci_named_counts_with_an_unknown_runner():

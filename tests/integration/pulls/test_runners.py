@@ -1,18 +1,22 @@
-"""The real pytest, Django, Jest and Vitest report each test, however the check starts them."""
+"""The real pytest, Django, Jest and Vitest report each test, however the check starts them.
+
+A comparison takes several CPU seconds, because the sandbox starts the runner four times.
+"""
 
 import json
-from contextlib import nullcontext
 
 import pytest
 
 from aggregator.pulls.checks.judge import why_wrong
 from aggregator.pulls.checks.suggest import suggest_check
-from aggregator.pulls.fix import Comparison, use_environment
-from tests.integration.npm_packages import INSTALL, serve_installed
+from aggregator.pulls.fix import Comparison
 from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_engine import PROVE, REPAIR
 from tests.integration.pulls.test_workplace import RED, plan
 from tests.needs import needs_sandbox
+from tests.packages import TESTS
+from tests.packages.prepared import LINK_NPM, prepare_npm, prepare_python, unpack
+from tests.packages.registry import publish_fetched
 
 pytestmark = [pytest.mark.long, needs_sandbox]
 
@@ -26,7 +30,12 @@ def test_values(value): pass
 def test_lost(): pass
 """,
     "Makefile": "test:\n\tPYTHONPATH=. pytest -qx -n2\n",
-    "tox.ini": f"[testenv]\nskip_install = true\ndeps = {PYTEST}\ncommands = pytest -x\n",
+    "tox.ini": f"""[testenv]
+skip_install = true
+allowlist_externals = sh
+commands_pre = sh -c '{unpack("{env_dir}")}'
+commands = pytest -x
+""",
 }
 CHANGE = r"""
 pytest --version
@@ -34,20 +43,25 @@ echo 'RATE = 1' >shop.py
 printf 'from shop import RATE\ndef test_new(): assert RATE\n' >test_b.py
 sed -i 's/^def test_lost/@pytest.mark.xfail\n&/' test_a.py
 """
+# Python starts once in the new environment, as it does when pip installs there, and so the watcher gets into it.
+ENVIRONMENT = f"""python3 -m venv --without-pip "$TMPDIR/tests"; . "$TMPDIR/tests/bin/activate"
+python -c pass; {unpack("$VIRTUAL_ENV")}"""
+TOOLS = unpack("~/.local")
 
 
 @pytest.mark.parametrize(
-    "lines",
+    ("prepared", "check"),
     [
-        (*use_environment("tests", PYTEST, "pytest-xdist==3.6.1"), "make test"),
-        ("pip install -q tox==4.23.2", "tox -e py"),
-        ("pip install -q uv==0.8.22", "uv venv", f"uv pip install {PYTEST}", "uv run pytest"),
+        ((PYTEST, "pytest-xdist==3.6.1"), f"{ENVIRONMENT}; make test"),
+        ((PYTEST, "tox==4.23.2"), f"{TOOLS}; VIRTUALENV_NO_SEED=1 tox -e py --no-list-dependencies"),
+        ((), f"pip install -q uv==0.8.22; uv venv; uv pip install {PYTEST}; uv run pytest"),
     ],
     ids=["make", "tox", "uv"],
 )
-async def test_pytest_is_compared_test_by_test(lines):
-    checked = await check_fix(plan("\n".join(lines), CHANGE), PYTHON)
-    assert why_wrong(checked) == ""
+async def test_pytest_is_compared_test_by_test(prepared, check):
+    served = prepare_python(*prepared) if prepared else None
+    checked = await check_fix(plan(check, CHANGE), PYTHON, served=served)
+    assert why_wrong(checked) == "", checked.cannot_run
     assert checked.comparison == Comparison(
         ("test_b.py::test_new",), (), ("test_a.py::test_red",), ("test_a.py::test_lost",)
     )
@@ -61,25 +75,30 @@ async def test_parallel_runner_of_django_is_compared_test_by_test():
 
 
 @pytest.mark.parametrize(
-    ("packages", "command"),
+    ("folder", "command", "is_downloaded"),
     [
-        ({"jest": "29.7.0"}, "NODE_OPTIONS=--no-warnings jest --bail"),
-        ({"jest": "30.2.0"}, "jest --silent"),
-        ({"vitest": "2.1.9"}, "vitest --globals --bail 1"),
-        ({"vitest": "4.0.8", "vite": "6.4.1"}, "vitest run --globals --reporter=dot"),
+        ("jest-29", "NODE_OPTIONS=--no-warnings jest --bail", False),
+        ("jest-30", "jest --silent", False),
+        ("vitest-2", "vitest --globals --bail 1", False),
+        ("vitest-4", "vitest run --globals --reporter=dot", False),
+        pytest.param("vitest-4", "vitest run --globals", True, marks=pytest.mark.slow),
     ],
 )
-async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
-    """The last case also installs its packages in the sandbox, as the check of a real project does."""
+async def test_jest_and_vitest_are_compared_test_by_test(folder, command, is_downloaded):
+    """The slow case installs its runner from the real registry, as the check of a real project does."""
+    manifest = json.loads((TESTS / "packages" / folder / "package.json").read_text())
     files = {
-        "package.json": json.dumps({"scripts": {"test": command}, "devDependencies": packages}),
+        "package.json": json.dumps(
+            {"scripts": {"test": command}, "devDependencies": manifest["dependencies"]}
+        ),
         "a.test.js": "test('red', () => expect(1).toBe(2)); describe('cart', () => { it('lost', () => {}) })",
     }
-    change = f"""{next(iter(packages))} --version; echo 'exports.rate = 1' >shop.js; sed -i 's/it(/it.skip(/' a.test.js
+    runner = folder.partition("-")[0]
+    change = f"""{runner} --version; echo 'exports.rate = 1' >shop.js; sed -i 's/it(/it.skip(/' a.test.js
         echo 'const shop = require("./shop.js"); test("new", () => expect(shop.rate).toBe(1))' >b.test.js"""
-    source = nullcontext((INSTALL, {})) if "vite" in packages else serve_installed(packages)
-    with source as (install, variables):
-        checked = await check_fix(plan(f"{install} && npm test", change), files, **variables)
+    install = "npm install --prefer-offline --no-audit" if is_downloaded else LINK_NPM
+    fix = plan(f"{install}\nnpm test", change)
+    checked = await check_fix(fix, files, served=prepare_npm(folder), online=is_downloaded)
     assert why_wrong(checked) == ""
     assert [each.path for each in checked.changes] == ["a.test.js", "b.test.js", "shop.js"]
     assert checked.comparison == Comparison(
@@ -87,12 +106,17 @@ async def test_jest_and_vitest_are_compared_test_by_test(packages, command):
     )
 
 
+async def test_files_that_npm_installs_are_no_part_of_the_change():
+    files = {"package.json": json.dumps({"dependencies": {"is-number": "7.0.0"}}), "shop.js": ""}
+    fix = plan("npm install && node -r is-number shop.js", "ls package-lock.json node_modules >shop.js")
+    checked = await check_fix(fix, files, served=publish_fetched("is-number"))
+    assert ([each.path for each in checked.changes], checked.left_out) == (["shop.js"], ())
+    assert b"is-number" in checked.changes[0].content
+
+
 @pytest.mark.parametrize(("yarn", "protocol"), [("1.22.22", "file"), ("4.19.0", "portal")])
 async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn, protocol):
-    """Yarn downloads one small package through the node's proxy, and links a Jest that is already installed.
-
-    To download Jest, Yarn 4 would open hundreds of connections, and it fails if the registry drops one of them.
-    """
+    """Yarn downloads one small package through the node's proxy, and links a Jest that is already installed."""
     manifest = {
         "packageManager": f"yarn@{yarn}",
         "scripts": {"test": "NODE_OPTIONS=--no-warnings jest"},
@@ -103,20 +127,21 @@ async def test_results_are_read_if_a_script_of_yarn_replaces_node_options(yarn, 
         "a.test.js": "test('green', () => { require('is-number') })",
     }
     tools = suggest_check(files | {"yarn.lock": ""}).rpartition("\n")[0]
-    with serve_installed({"jest": "29.7.0"}) as (install, variables):
-        check = f"""{tools}
-            (mkdir vendor; cd vendor; {install}; cd node_modules/jest; npm pkg delete dependencies)
-            registry=$(npm config get registry); export YARN_NPM_REGISTRY_SERVER="${{registry%/}}"
-            export YARN_ENABLE_IMMUTABLE_INSTALLS=false YARN_NODE_LINKER=node-modules
-            export NODE_PATH="$PWD/vendor/node_modules"
-            yarn install; yarn test"""
-        checked = await check_fix(plan(check, edit=()), files, **variables)
-    assert (checked.cannot_run, checked.tests_run) == ("", 1)
+    check = f"""{tools}
+        (mkdir vendor; cd vendor; {unpack()}; cd node_modules/jest; npm pkg delete dependencies)
+        export YARN_ENABLE_IMMUTABLE_INSTALLS=false YARN_NODE_LINKER=node-modules
+        export NODE_PATH="$PWD/vendor/node_modules"
+        yarn install; yarn test"""
+    served = prepare_npm("jest-29") | publish_fetched("yarn", "@yarnpkg/cli-dist", "is-number")
+    checked = await check_fix(plan(check, edit=()), files, served=served)
+    assert (checked.cannot_run, checked.tests_run) == ("", 1), checked.output_before
 
 
 async def test_tool_that_cannot_be_installed_is_named_with_the_words_of_its_installer():
     manifest = {"packageManager": "yarn@3.99.0", "scripts": {"test": "jest"}}
     files = {"package.json": json.dumps(manifest), "yarn.lock": ""}
-    checked = await check_fix(plan(suggest_check(files)), files)
+    checked = await check_fix(
+        plan(suggest_check(files)), files, served=publish_fetched("@yarnpkg/cli-dist")
+    )
     assert "No matching version found for @yarnpkg/cli-dist@3.99.0" in checked.cannot_run
     assert "cannot install yarn@3.99.0" in checked.cannot_run

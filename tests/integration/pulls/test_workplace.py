@@ -13,7 +13,7 @@ from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.proposing.proposal import body
 from node import sandbox
 from node.sandbox.start import PARTS
-from tests.integration.projects import INDEX, changed_files, check_fix
+from tests.integration.projects import changed_files, check_fix
 from tests.integration.pulls.fixers.test_engine import EXPLAIN, PROJECT, PROVE, REPAIR
 from tests.integration.pulls.test_sandbox import TOP, entry, pack, repository
 from tests.needs import needs_sandbox
@@ -134,7 +134,7 @@ async def test_copy_has_the_tag_of_the_archive(tmp_path):
     with tarfile.open(tmp_path / "archive", "w:gz", pax_headers={TAG_HEADER: "v4.2"}) as tar:
         tar.addfile(tarfile.TarInfo(f"{TOP}/file"))
     fix = plan("true", NOTE, "git describe --dirty")
-    checked = await sandbox.check(fix, tmp_path / "archive", INDEX, (), sandbox.Network())
+    checked = await sandbox.check(fix, tmp_path / "archive", {}, (), sandbox.Network())
     assert why_wrong(checked) == "the coding agent changed nothing, and explains: `v4.2`"
 
 

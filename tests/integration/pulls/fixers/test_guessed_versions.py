@@ -1,12 +1,17 @@
-"""Versions that the repository does not name, with real packages in the real sandbox."""
+"""Versions that the repository does not name, with real installers in the real sandbox."""
+
+import json
 
 import pytest
 
 from aggregator.pulls.checks.loading import load_python
 from aggregator.pulls.fix import Change, Fix, script, use_environment
-from tests.integration.projects import INDEX, check_fix
+from tests.fleet.package_index import wheel
+from tests.integration.projects import check_fix
 from tests.integration.pulls.fixers.test_try_fix import MISSING, attempt, git, write
 from tests.needs import needs_sandbox
+from tests.packages import QUICK_VENV
+from tests.packages.registry import publish_npm, serve_registry
 
 pytestmark = [pytest.mark.long, needs_sandbox]
 
@@ -15,27 +20,46 @@ NODE = {
     "package.json": '{\n  "name": "web"\n}\n',
 }
 UNLOADED = "Error: Cannot find module 'http-status'\nRequire stack:\n- /srv/web.js"
-PYTHON = {"jobs.py": "import bleach\n", "requirements.txt": "six\n"}
+PYTHON = {"jobs.py": "import bleach\n", "requirements.txt": "six\n"} | QUICK_VENV
+DATES = {"1.0.0": "2019-01-01", "2.0.0": "2020-01-01", "2.1.0": "2021-08-01", "3.0.0": "2022-04-01"}
+
+
+def publish_releases(folder):
+    """Returns the registry's files for `bleach` and `http-status`, each with the releases in `DATES`."""
+    files, links = {}, []
+    for version, date in DATES.items():
+        name = f"bleach-{version}-py3-none-any.whl"
+        files[f"/{name}"] = wheel("bleach", version, "bleach")
+        links.append(
+            {"filename": name, "url": f"/{name}", "hashes": {}, "upload-time": f"{date}T00:00:00Z"}
+        )
+        manifest = json.dumps({"name": "http-status", "version": version})
+        write(folder / version, {"package.json": manifest, "index.js": ""})
+    releases = [(date, folder / version) for version, date in DATES.items()]
+    files["/simple/bleach/"] = json.dumps({"meta": {"api-version": "1.1"}, "files": links}).encode()
+    return files | publish_npm("http-status", releases)
 
 
 @pytest.mark.parametrize(
     ("files", "error", "entry"),
     [
-        (NODE, UNLOADED, '"http-status": "^1.'),
-        (PYTHON, MISSING.replace("arrow", "bleach"), "+bleach>=4.1.0,<5"),
+        (NODE, UNLOADED, '"http-status": "^2.'),
+        (PYTHON, MISSING.replace("arrow", "bleach"), "+bleach>=2.1.0,<3"),
     ],
     ids=["node", "python"],
 )
 def test_guess_is_the_major_version_at_the_last_commit_of_the_file(
-    tmp_path, monkeypatch, files, error, entry
+    tmp_path, tmp_path_factory, monkeypatch, files, error, entry
 ):
+    """The Python case takes several CPU seconds, because the fixer runs the real pip repeatedly."""
     git(tmp_path, "init")
     for date, changed in (("2021-10-01", files), ("2026-01-01", {"README": ""})):
         monkeypatch.setenv("GIT_COMMITTER_DATE", f"{date}T12:00:00Z")
         write(tmp_path, changed)
         git(tmp_path, "add", ".")
         git(tmp_path, "commit", "-m", "change")
-    diff, reason = attempt(tmp_path, {}, error, **INDEX)
+    with serve_registry(publish_releases(tmp_path_factory.mktemp("releases"))) as index:
+        diff, reason = attempt(tmp_path, {}, error, **index)
     assert "was the current one at the last commit" in reason
     assert entry in diff
 
@@ -85,6 +109,6 @@ async def test_files_of_django_load_after_its_setup():
     names_cause = ("sh", "-c", '"$@" 2>&1 | tail -1 | grep "no such option"', "sh", *wrong.command)
     check = (install, *(each.command for each in loading), names_cause)
     fix = Fix(fixer="", title="", reason="", changes=(Change("new", b""),), check=check, load=failing)
-    checked = await check_fix(fix, files)
+    checked = await check_fix(fix, files | QUICK_VENV)
     assert checked.passed_after, checked.output
     assert checked.load_failure.endswith("KeyError: 'SIGNING'")

@@ -7,9 +7,12 @@ import sys
 
 import pytest
 
-from tests.integration.programs import ROOT
+from node.sandbox import LIMITS
+from tests import forked
 from tests.isolation import own_variables
 from tests.needs import needs_sandbox
+from tests.packages import QUICK_VENV
+from tests.packages.registry import serve_registry
 
 ERROR = 'Traceback (most recent call last):\n  File "/srv/rates.py", line 1, in rate\n    pass\nKeyError: 7\n'
 TESTS = """\
@@ -38,19 +41,24 @@ def try_engine(tmp_path, engine, *options, **variables):
 
 
 def run_engine(tmp_path, engine, *options, files=FILES, **variables):
-    for path, text in (files | {"engine.sh": engine}).items():
+    for path, text in (files | QUICK_VENV | {"engine.sh": engine}).items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / path).write_text(text)
     variables |= {
         "PATH": os.environ["PATH"],
         "HOME": str(tmp_path),
         **own_variables(),
+        **forked.ENVIRONMENT,
         "AGGREGATOR_PULLS_ENGINE": "sh,engine.sh",
     }
     command = [sys.executable, "-m", "aggregator", "pulls", "try", "--checkout", tmp_path, *options]
-    return subprocess.run(
-        command, cwd=ROOT, env=variables, input=ERROR, text=True, capture_output=True, check=True
-    )
+    with (
+        serve_registry() as index
+    ):  # If the workflow's check cannot run, the guessed check installs pytest.
+        variables |= index | {"AGGREGATOR_PULLS_ENVIRONMENT": ",".join(index)}
+        done = forked.run(command, cwd=forked.ROOT, env=variables, given=ERROR, timeout=LIMITS.seconds)
+    assert done.returncode == 0, done.stderr
+    return done
 
 
 @pytest.mark.long
@@ -75,6 +83,7 @@ def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
 @pytest.mark.long
 @needs_sandbox
 def test_check_is_recommended_only_after_it_has_run(tmp_path):
+    """It takes several CPU seconds, because it makes three attempts, and one of them installs pytest."""
     assert "python -m unittest" in run_engine(tmp_path, REPAIR).stderr
     assert run_engine(tmp_path, REPAIR, "--no-check").stderr == ""
     without_tests = {path: text for path, text in FILES.items() if path.startswith(".github")}

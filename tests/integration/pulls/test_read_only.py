@@ -2,12 +2,12 @@
 
 import json
 import os
-import subprocess
 import sys
 import venv
 
 import pytest
 
+from tests import forked
 from tests.needs import needs_sandbox
 
 pytestmark = [pytest.mark.long, needs_sandbox]
@@ -59,9 +59,7 @@ def test_environment_and_engine_in_a_home_work_once_they_are_listed(tmp_path):
 
     def run(*words, **more):
         command = [sys.executable, "-m", "aggregator", *words]
-        return subprocess.run(
-            command, input=CRASH, env=variables | more, capture_output=True, text=True, check=False
-        )
+        return forked.run(command, given=CRASH, env=variables | forked.ENVIRONMENT | more)
 
     def try_fix(*listed):
         done = run(

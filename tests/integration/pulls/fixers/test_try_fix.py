@@ -13,11 +13,12 @@ from aggregator.pulls.fix import Change, Fix, Load
 from node import sandbox
 from node.sandbox.folder import pack_folder
 from node.sandbox.inside.files import is_ignored
+from tests import forked
 from tests.fleet.package_index import package_index
-from tests.integration.programs import ROOT
 from tests.integration.projects import INDEX, changed_files, check_fix
 from tests.isolation import own_variables
 from tests.needs import needs_sandbox
+from tests.packages import QUICK_VENV
 
 TRACE = 'Traceback (most recent call last):\n  File "/srv/jobs.py", line 1, in <module>\n    pass\n'
 MISSING = TRACE + "ModuleNotFoundError: No module named 'arrow'\n"
@@ -47,12 +48,13 @@ def run(folder, error, *options, **variables):
         "PATH": os.environ["PATH"],
         "HOME": str(folder),
         **own_variables(),
+        **forked.ENVIRONMENT,
         "AGGREGATOR_PULLS_ENVIRONMENT": ",".join(variables),
         **variables,
     }
     command = [sys.executable, "-m", "aggregator", "pulls", "try", "--checkout", str(folder), *options]
-    return subprocess.run(
-        command, cwd=ROOT, env=environment, input=error, text=True, capture_output=True
+    return forked.run(
+        command, cwd=forked.ROOT, env=environment, given=error, timeout=sandbox.LIMITS.seconds
     )
 
 
@@ -103,9 +105,10 @@ def test_reason_and_wrong_input_are_explained(tmp_path):
 @pytest.mark.long
 @needs_sandbox
 def test_resolver_respects_the_oldest_python_and_the_other_pins(tmp_path, index):
+    """It takes several CPU seconds, because the real pip resolves and installs in each run of the check."""
     project = '[project]\nrequires-python = ">=3.8"\ndependencies = ["six==1.0"]\n'
     files = {"jobs.py": "import arrow\nraise OSError('no database')\n", "pyproject.toml": project}
-    diff, reason = attempt(tmp_path, files, MISSING, PIP_INDEX_URL=index)
+    diff, reason = attempt(tmp_path, files | QUICK_VENV, MISSING, PIP_INDEX_URL=index)
     assert '"arrow==2.0"' in diff
     assert all(words in reason for words in ("is a guess", "does not prove", "no database"))
 
@@ -123,8 +126,9 @@ def test_older_major_version_is_chosen_if_the_file_needs_it(tmp_path, index):
 @pytest.mark.long
 @needs_sandbox
 def test_sandbox_finds_the_release_that_removed_a_name(tmp_path):
+    """It takes several CPU seconds, because the real pip installs each release that the search tries."""
     releases = [("tide", f"1.{minor}", "tide", "old = 1" * (minor < 2)) for minor in range(4)]
-    files = {"jobs.py": "from tide import old\n", "requirements.txt": "tide>=1\n"}
+    files = {"jobs.py": "from tide import old\n", "requirements.txt": "tide>=1\n"} | QUICK_VENV
     with package_index({}, *releases) as url:
         diff, _ = attempt(
             tmp_path,

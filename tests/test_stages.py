@@ -71,8 +71,7 @@ def list_parts_of_workflow():
         ("ruff *", "ruff"),
         ("pyright *", "ruff ruff pyright python"),
         ("python * tests/test_imports.py *", "ruff ruff pyright python"),
-        ("python *not slow and not long*", "ruff ruff pyright python python python"),
-        ("python *-m long and not slow*", "ruff ruff pyright python python python"),
+        ("python * --ignore=tests/test_imports.py *", "ruff ruff pyright python python"),
     ],
 )
 def test_any_failure_fails_the_run_and_style_types_and_rules_end_it(tmp_path, failing, tools):

@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, settings
 
 import node.cluster.slim_libp2p  # noqa: F401  # some tests import libp2p before the node does
 from tests import base_directory, forked, isolation
+from tests.fork_server import YOUNG_OBJECTS
 
 isolation.isolate_process()
 
@@ -39,6 +40,7 @@ def pytest_collection():
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(YOUNG_OBJECTS)
         gc.enable()
 
 

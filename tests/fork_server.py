@@ -43,6 +43,8 @@ PRELOADED_PARTS = (
     "aggregator.reporters.",
     "aggregator.output.",
 )
+# The garbage collector runs after this many new objects. With Python's 2,000, it slows the tests down.
+YOUNG_OBJECTS = 50_000
 CACHED_FUNCTION = type(functools.cache(print))
 
 
@@ -68,6 +70,7 @@ def preload():
     vocabulary._load()
     compile_lazy_patterns()
     gc.freeze()  # Otherwise each process would copy all objects when it collects garbage.
+    gc.set_threshold(YOUNG_OBJECTS)
     gc.enable()
 
 

@@ -1,7 +1,8 @@
 """The features that a node names in its presence.
 
-Every release from `OLDEST` on has all of these features, so this node checks none of them. But a node of 0.37.0 calls
-its peer outdated if a name is missing, and it then stops looking for machines that have missed a scheduled job.
+Add a name if a node must know which of its peers understand something new. Every release from `OLDEST` on has the
+names below, so this node checks none of them. Still, remove none: a node of 0.37.0 calls its peer outdated if a name is
+missing, and it then stops looking for machines that have missed a scheduled job.
 """
 
 FEATURES = (

@@ -18,9 +18,9 @@ type FilePath = str | os.PathLike[str]
 def write_atomically(path: FilePath) -> Generator[BufferedWriter]:
     """Yield a new file with mode 0600, which replaces `path` if the block ends without an exception.
 
-    Until then, the file has a name such as `node.key.5f3a9c0e1b7d2468.new`. Each call deletes such files, because a
-    killed process may have left one with private data. So if two processes replace one file at once, one may fail.
-    Raises `OSError`.
+    Until then, the file has a name such as `node.key.5f3a9c0e1b7d2468.new`. Each call first deletes the unfinished
+    files of its own `path`, because a killed process may have left one with private data. So if two processes replace
+    the same file at once, the earlier one may fail. Raises `OSError`.
     """
     _delete_unfinished(path)
     unfinished = f"{path}.{os.urandom(8).hex()}.new"

@@ -95,7 +95,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     erasures: ErasureOffer | None = None  # if the request has another tag
     occurrences: int = 0  # that the next request may bring
     repeat_pause: int = 0  # Mere repeats should wait this many seconds; see `repeats.py`.
-    runs: RunAdvice = RunAdvice()  # if the request has runs
+    runs: RunAdvice = RunAdvice()  # This is the default advice unless the request has runs.
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

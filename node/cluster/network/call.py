@@ -144,7 +144,7 @@ class _Dial:
     async def _shake_hands(self, tcp: trio.SocketStream) -> tuple[NoiseStream, str]:
         address, private = self._address, PrivateStream(tcp, self._psk)
         if not await private.select(self._protocol):
-            raise NetworkError(f"the node at {address} does not offer {self._protocol}")
+            raise NetworkError(f"the node at {address} does not offer {self._protocol}: upgrade it")
         if self._protocol == PROTOCOL and await private.read(1) != HAS_PLACE:
             raise NetworkError(f"the node at {address} {CROWDED}")
         stream = NoiseStream(private)

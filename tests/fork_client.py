@@ -9,9 +9,12 @@ import socket
 import sys
 
 
-def request_fork(address, command, environment, directory, streams):
-    """Returns a file with the server's two answers: the process id, and later the exit status."""
-    request = {"command": command, "environment": environment, "directory": directory}
+def request_fork(address, command, environment, directory, streams, **options):
+    """Returns a file with the server's two answers: the process id, and later the exit status.
+
+    `options` may have `new_session`, and the name of a network `namespace`.
+    """
+    request = {"command": command, "environment": environment, "directory": directory, **options}
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(address)
         socket.send_fds(connection, [b"."], streams)

@@ -64,10 +64,12 @@ def preload():
     from aggregator.records.record import ErrorRecord
     from aggregator.records.sample import redact_in_steps
     from aggregator.signature import sign
+    from node.notify import chat
 
     for message in ("order 17 has no 'price' at https://shop/a?token=b", "order 17"):
         sign(finish(redact_in_steps(ErrorRecord(message=message), {})))
     vocabulary._load()
+    chat._open("ntfy://127.0.0.1/errors")  # Apprise loads all its plugins for the first address.
     compile_lazy_patterns()
     gc.freeze()  # Otherwise each process would copy all objects when it collects garbage.
     gc.set_threshold(YOUNG_OBJECTS)
@@ -122,9 +124,14 @@ def take_request(connection):
         for number, stream in enumerate(socket.recv_fds(connection, 1, 3)[1]):
             os.dup2(stream, number)
             os.close(stream)
-        command = json.loads(lines.readline())
+        request = json.loads(lines.readline())
+        if request.pop("new_session", False):
+            os.setsid()
+        if name := request.pop("namespace", ""):
+            with open(f"/run/netns/{name}") as namespace:
+                os.setns(namespace, os.CLONE_NEWNET)
         connection.sendall(b"%d\n" % os.getpid())
-    return command
+    return request
 
 
 def become(command, environment, directory):

@@ -1,10 +1,11 @@
 """Starts `python -m MODULE` as a fork of a process that has imported the node, because imports take most of a start.
 
 `start` and `run` take the place of `subprocess.Popen` and `subprocess.run`. They start a new interpreter where a fork
-would differ: with a prefix such as `ip netns exec`, or with variables that Python reads at its start. They also do so
+would differ: with a prefix such as `prlimit`, or with variables that Python reads at its start. They also do so
 outside `serving()`, so benchmarks measure ordinary processes.
 """
 
+import math
 import os
 import select
 import shlex
@@ -30,8 +31,10 @@ _servers = []
 
 
 @contextmanager
-def serving():
-    with open_server([sys.executable, "-m", "tests.fork_server"], env=ENVIRONMENT, cwd=ROOT) as address:
+def serving(**variables):
+    """`variables` are for the server itself. The file /proc/PID/environ of each fork shows them, too."""
+    command = [sys.executable, "-m", "tests.fork_server"]
+    with open_server(command, env=ENVIRONMENT | variables, cwd=ROOT) as address:
         _servers.append(address)
         try:
             yield
@@ -72,7 +75,7 @@ def shell_command(module):
 class Fork:
     """The part of `subprocess.Popen` that the tests use."""
 
-    def __init__(self, server, command, env, cwd, streams):
+    def __init__(self, server, command, env, cwd, streams, **options):
         self.args, self.returncode = [str(each) for each in command], None
         self._answers = fork_client.request_fork(
             server,
@@ -80,6 +83,7 @@ class Fork:
             {name: str(value) for name, value in env.items()},
             str(cwd or Path.cwd()),
             [each.fileno() for each in streams],
+            **options,
         )
         self.pid = int(self._answers.readline())
         self._descriptor = self._answers.fileno()
@@ -92,7 +96,7 @@ class Fork:
                     self.returncode = int(self._answers.readline())
         return self.returncode
 
-    def wait(self, timeout):
+    def wait(self, timeout=math.inf):
         end = time.monotonic() + timeout
         while self.poll() is None:
             if time.monotonic() > end:
@@ -124,15 +128,26 @@ def _starts_like_server(env):
     return at_start == ENVIRONMENT
 
 
-def start(command, *, env, stdout, stderr, stdin=None, cwd=None, server=None):
+def start(command, *, env, stdout, stderr, stdin=None, cwd=None, server=None, new_session=False):
     """The streams are open files. `server` is the result of `open_server`, and replaces the usual server."""
-    if _servers and list(command[:2]) == [sys.executable, "-m"] and _starts_like_server(env):
+    is_in_namespace = list(command[:3]) == ["ip", "netns", "exec"]
+    namespace, inner = (command[3], command[4:]) if is_in_namespace else ("", command)
+    if _servers and list(inner[:2]) == [sys.executable, "-m"] and _starts_like_server(env):
         server = server or _servers[-1]
     with open(os.devnull) as nothing:
         stdin = stdin or nothing
         if server:
-            return Fork(server, command, env, cwd, (stdin, stdout, stderr))
-        return subprocess.Popen(command, env=env, cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr)
+            streams = stdin, stdout, stderr
+            return Fork(server, inner, env, cwd, streams, namespace=namespace, new_session=new_session)
+        return subprocess.Popen(
+            command,
+            env=env,
+            cwd=cwd,
+            stdin=stdin,
+            stdout=stdout,
+            stderr=stderr,
+            start_new_session=new_session,
+        )
 
 
 def run(command, *, env, cwd=None, given="", timeout=300, server=None):

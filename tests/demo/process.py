@@ -10,8 +10,11 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryFile
+
+from tests import forked
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # These timeouts only end a demo that hangs. Beside the other tests, a step can take five times as long as alone.
@@ -82,21 +85,14 @@ class Process:
         given: str = "",
     ) -> None:
         self.output = output
-        with output.open("ab") as file:
-            self._process = subprocess.Popen(
-                list(arguments),
-                env=dict(environment),
-                cwd=cwd,
-                stdin=subprocess.PIPE if given else subprocess.DEVNULL,
-                stdout=file,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-                text=True,
+        with output.open("ab") as file, TemporaryFile() as stdin:
+            stdin.write(given.encode())
+            stdin.seek(0)
+            streams = {"stdin": stdin, "stdout": file, "stderr": file}
+            # Only a test has a fork server. Otherwise this starts an ordinary process.
+            self._process = forked.start(
+                arguments, env=dict(environment), cwd=cwd, new_session=True, **streams
             )
-        if self._process.stdin:
-            # If the process has ended already, its exit status gives the reason.
-            with suppress(BrokenPipeError), self._process.stdin as stdin:
-                stdin.write(given)
 
     @property
     def pid(self) -> int:

@@ -1,7 +1,8 @@
 """Runs both demos and checks their results. They must report problems, and leave no process or file behind.
 
 The tests of the full demo share one run. Only `make slow` starts a further run that expects wrong results.
-The runs are expensive, because the demos start each node, command and program in a new interpreter, as a user does.
+The runs are expensive, because they start many programs. The short demo also starts each node and command in a new
+interpreter, as it does for a user.
 """
 
 import json
@@ -27,6 +28,14 @@ pytestmark = pytest.mark.long
 ROOT = Path(__file__).parents[2]
 PATIENCE = 1800  # seconds until the test ends a demo that hangs; each step also has its own timeout
 DEMO = (sys.executable, "-m", "tests.demo")
+# With the variable TMPDIR, `left_in` also finds a fork that was left behind.
+WITH_FORKS = """\
+import os, sys
+from tests import forked
+from tests.demo.__main__ import main
+with forked.serving(TMPDIR=os.environ["TMPDIR"] + "/"):
+    sys.exit(main(sys.argv[1:]))
+"""
 EXPECTS_WRONG = """\
 import sys
 from tests.demo.__main__ import show
@@ -132,7 +141,7 @@ def read_web_page(place: Path, command: str) -> str:
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Demo:
     place = make_tmpdir(tmp_path_factory.mktemp("demo"))
-    return finished(start(place, *DEMO, "--full", "--json"), place)
+    return finished(start(place, sys.executable, "-c", WITH_FORKS, "--full", "--json"), place)
 
 
 @pytest.fixture

@@ -6,12 +6,14 @@ import shutil
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from contextlib import nullcontext
 from dataclasses import asdict
 from pathlib import Path
 
 import structlog
 import trio
 
+from tests import forked
 from tests.faults import lab
 from tests.faults.catalogue import GROUPS, Fault
 from tests.faults.options import Options
@@ -28,6 +30,12 @@ def run_group(asked: Options) -> int:
     """Run the rounds of one group. After a broken round the next one gets a new fleet, and the old files are kept."""
     if asked.in_rooms:
         lab.make_rooms()
+    # The short form runs in CI, so it forks its nodes. The other groups start them as a user does.
+    with forked.serving() if asked.group == "short" else nullcontext():
+        return run_rounds(asked)
+
+
+def run_rounds(asked: Options) -> int:
     quiet = structlog.make_filtering_bound_logger(logging.CRITICAL)  # log lines of mallory's own node
     structlog.configure(wrapper_class=quiet)
     end, done = time.monotonic() + asked.minutes * 60, rounds_of(read(asked.log))

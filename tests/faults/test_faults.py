@@ -12,7 +12,7 @@ PATIENCE = 900.0  # seconds, so that a broken run ends
 
 @pytest.mark.long
 def test_fleet_with_mixed_faults_files_each_bug_once_and_counts_exactly() -> None:
-    """This test is expensive, because nodes in network namespaces cannot be forked."""
+    """This test is expensive, because a whole fleet runs until it has noticed each fault."""
     command = [sys.executable, "-m", "tests.faults", "--faults", "short"]
     done = subprocess.run(
         command, cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE, check=False

@@ -40,9 +40,9 @@ class _Fork(subprocess.Popen):
     """`Popen` provides the pipes, and the fork server provides the process and its exit status."""
 
     def __init__(self, command, *, env, cwd=".", start_new_session=False, **streams):
-        arguments = ["--setsid"] * start_new_session + command[1:]
+        self._is_new_session = start_new_session
         self._request = (
-            arguments,
+            command[1:],
             {name: str(value) for name, value in env.items()},
             os.path.abspath(cwd),
         )
@@ -53,7 +53,9 @@ class _Fork(subprocess.Popen):
         pipes = arguments[10:16]
         stdin, _, _, stdout, _, stderr = pipes
         streams = [own if given == -1 else given for own, given in enumerate((stdin, stdout, stderr))]
-        self._answers = fork_client.request_fork(_start_server(), *self._request, streams)
+        self._answers = fork_client.request_fork(
+            _start_server(), *self._request, streams, new_session=self._is_new_session
+        )
         self.pid = int(self._answers.readline())
         self._close_pipe_fds(*pipes)
 

@@ -35,10 +35,7 @@ def preload():
 
 
 def become(command, environment, directory):
-    """`command` has the arguments of `python`, and may begin with `--setsid`."""
-    if command[0] == "--setsid":
-        del command[0]
-        os.setsid()
+    """`command` has the arguments of `python`."""
     os.chdir(directory)
     coerced = {"LC_CTYPE": os.environ["LC_CTYPE"]} if "LC_CTYPE" in os.environ else {}
     os.environ.clear()

@@ -10,7 +10,7 @@ import trio
 from node.api.schemas.decisions import DecisionRequest
 from tests.fleet.conftest import Start
 from tests.fleet.filing_node import EAGER
-from tests.fleet.fleet import PATIENCE, TAKING_OVER, FleetNode, fleet, together, until
+from tests.fleet.fleet import PATIENCE, SETTINGS, TAKING_OVER, FleetNode, fleet, together, until
 from tests.fleet.founding import Founded
 from tests.fleet.package_index import package_index
 from tests.fleet.shop import Shop, eventually
@@ -175,7 +175,9 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
     tmp_path: Path, founded: Founded, hub: Hub, held: str
 ) -> None:
     """GitHub holds the claim or the draft of the first node, and the second node sends its own meanwhile."""
-    chosen = f'{TAKING_OVER}[pulls]\nrepositories = ["acme/{tmp_path.name}"]\n'
+    # A node must claim and commit within a third of the takeover age, which takes seconds on a busy machine.
+    patient = SETTINGS.replace('takeover_age = "60s"', 'takeover_age = "12s"')
+    chosen = f'{patient}[pulls]\nrepositories = ["acme/{tmp_path.name}"]\n'
     names = ("alice", "bob")
     async with fleet(founded, hub, tmp_path, *names, settings=chosen, cables=True) as some:
 
@@ -199,7 +201,7 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
 
         place = {"repository": some.hub.repository}
         some.hub.steer("/commits", {**place, "files": SCRIPT})
-        some.hub.fault("SLOW", method="POST", path=f"*{some.hub.base}/{held}", seconds=12)
+        some.hub.fault("SLOW", method="POST", path=f"*{some.hub.base}/{held}", seconds=36)
         reset = DecisionRequest(action="reset", subject=row.signature)
         before = len(some.requests("POST", held))
         for node in some:
@@ -207,6 +209,10 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
         await wait_state("draft")
         assert {each["login"] for each in some.requests("POST", held)[before:]} == set(names)
 
+        async def has_answered_all() -> bool:
+            return all(each["status"] for each in some.requests("POST", held))
+
+        await until(has_answered_all, PATIENCE)  # GitHub has now carried out the held request, too.
         some.cables.heal()
         await some.linked()
         (pull,) = some.hub.get("pulls?state=all").json()

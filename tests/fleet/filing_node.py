@@ -4,6 +4,7 @@ Its pauses are short. Its deadlines are the shipped ones, because a busy machine
 """
 
 import json
+import socket
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
@@ -82,12 +83,21 @@ class FilingNode(DaemonProcess):
             directory, toml(settings), {"GITHUB_TOKEN": token or shop.hub.token, **programs}
         )
         self.program = program
+        self._sdk_address = str(settings.get("sentry.listen", ""))
         transport = httpx.HTTPTransport(uds=str(directory / "control.sock"), limits=IDLE, verify=False)
         self._control = httpx.Client(transport=transport, base_url="http://node/v1/", timeout=PATIENCE)
 
     def __exit__(self, *args: object) -> None:
         super().__exit__(*args)
         self._control.close()
+
+    def listens(self) -> bool:
+        """The node opens its port for SDKs after its socket, so a start waits for both."""
+        if not self._sdk_address:
+            return super().listens()
+        host, _, port = self._sdk_address.rpartition(":")
+        with socket.socket() as probe:
+            return probe.connect_ex((host, int(port))) == 0
 
     def restart(self) -> None:
         self.kill()

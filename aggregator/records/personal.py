@@ -9,6 +9,7 @@ from aggregator.base.steps import Slowly
 from aggregator.base.text import UNREADABLE
 from aggregator.records.fields import Map, as_long_text, as_map, as_text, drop_empty
 from aggregator.redact import redact_context_in_steps
+from aggregator.redact.text import hide_random_values
 
 USER_HASH = "user hash"
 BODY_BYTES = 4 * 1024
@@ -65,6 +66,8 @@ def read_otlp_request(attributes: Map) -> Map:
 def redact_personal(personal: Map) -> Slowly[dict[str, str]]:
     """Each part as text, without secrets."""
     redacted = yield from redact_context_in_steps(personal)
+    if "query" in redacted:  # An SDK may send it as a map, or as a list of pairs.
+        redacted["query"] = hide_random_values(_encode(redacted["query"]).decode())
     return {name: _encode(each)[:BODY_BYTES].decode(errors="ignore") for name, each in redacted.items()}
 
 

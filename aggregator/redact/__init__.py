@@ -1,10 +1,10 @@
 """Remove secrets from text, values, command lines and environment variables before they leave the process.
 
 A secret is recognised by its form (`shapes`), by the name before it (`assignments`), or because the environment of the
-process holds it (`values`). Everything that helps to find a bug stays: names, schemes, users, hosts and types. A second
-`redact_text` changes nothing. Text that leaves the fleet also loses personal data (`redact_public`), and random words
-and the values that libraries quote (`redact_strictly`). Add new rules only to `public` or `quoted`: anywhere else they
-rename errors.
+process holds it (`values`). In a URL's query, every random value counts as a secret. Everything that helps to find a
+bug stays: names, schemes, users, hosts and types. A second `redact_text` changes nothing. Text that leaves the fleet
+also loses personal data (`redact_public`), and random words and the values that libraries quote (`redact_strictly`).
+Add new rules only to `public` or `quoted`: anywhere else they rename errors.
 
 Every program that reports errors imports this package. So it uses only the standard library, and compiles an
 expression when it is first needed. All functions take linear time, whatever the text contains.

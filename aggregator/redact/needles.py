@@ -15,7 +15,9 @@ from aggregator.redact.assignments import NEEDLES
 from aggregator.redact.shapes import SHAPES
 
 SHORT_CHARS = 256  # in a longer text, separate searches are faster
-OTHER_NEEDLES = ("\x1b", "'-", '"-')  # colours, and options in a list of arguments
+QUERY_MARKS = ("?", "#", "&")
+# These stand for colours, for options in a list of arguments, and for queries.
+OTHER_NEEDLES = ("\x1b", "'-", '"-', *QUERY_MARKS)
 
 
 def is_plain(text: str) -> bool:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from urllib.parse import unquote
 
 from aggregator.base.steps import Slowly, finish
 from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
-from aggregator.redact.needles import is_plain
+from aggregator.redact.gaps import OMITTED
+from aggregator.redact.needles import QUERY_MARKS, is_plain
 from aggregator.redact.public import hide_personal
 from aggregator.redact.quoted import hide_quoted_values
 from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
@@ -79,7 +81,8 @@ def redact_text_in_steps(
     shapes = find_shapes(lowered)
     named = may_name_secret(lowered)
     shows_command = may_show_command(text)
-    if not shapes and not named and not shows_command:
+    shows_query = any(map(text.__contains__, QUERY_MARKS))
+    if not shapes and not named and not shows_command and not shows_query:
         return text
     # Two secrets without a gap are found one after the other. So a text that has changed is searched again.
     for _ in range(ROUNDS):
@@ -90,6 +93,11 @@ def redact_text_in_steps(
             text = yield from hide_assigned(text, keep_complaints, keep_line_numbers)
         if shows_command:
             text = hide_in_lists(text)
+            yield
+        if shows_query:
+            text = _PARAMETERS().sub(
+                lambda found: found["head"] + hide_random_values(found["query"]), text
+            )
             yield
         if text == before:
             break
@@ -233,6 +241,47 @@ def _is_random(chain: str) -> bool:
     natural = sum(pair.lower() in _NATURAL and not pair.swapcase().istitle() for pair in judged)
     least = 0.5 if len(judged) >= LONG_PAIRS else 0.4
     return len(set(judged)) >= RANDOM_CHARS - 1 and natural < least * len(judged)
+
+
+# A random value in a URL's query or fragment may be a secret under any name, as OAuth's `code` is.
+# It becomes `…`, because the bracket of `[redacted]` at the end of a URL would change the name of the error.
+
+_NEXT_NAME = r"(?:amp;)?[\w.\-%\[\]]{1,64}+="
+_PARAMETERS = lazy_pattern(
+    rf"(?P<head>[?#&](?={_NEXT_NAME})"
+    r"|/[\w.\-]{0,64}+[?#]"  # After a path, the value needs no name.
+    rf"|=(?=[^\s\"'<>?#&=]*+={{0,2}}+&{_NEXT_NAME}))"  # A query may lack its URL, as in `code=…&view=mosaic`.
+    r"(?P<query>[^\s\"'<>]*+)"
+)
+# A value may be another URL, so it also ends at an encoded `&`, `=` or `?`.
+_QUERY_VALUE = lazy_pattern(r"%(?:26|3[DdFf])|(?>(?:[A-Za-z0-9_.~+/!*$\-]|%(?!26|3[DdFf]))+)")
+# Search words in other languages have unusual pairs of letters, too. In a random value, the kinds of characters mix.
+_MIXED = lazy_pattern(
+    r"[a-z][A-Z]|[A-Z]{2}[a-z]|[A-Za-z][0-9]++[A-Za-z]|[0-9][A-Za-z]++[0-9]|[A-Za-z]{24}"
+)
+# Letters and digits alternate in a long word, as in `7f3a9c01d2`. A shortened hash is too short to match.
+_ALTERNATING = lazy_pattern(r"(?=[A-Za-z0-9]{10})[A-Za-z]{0,8}+(?:[0-9]{1,8}+[A-Za-z]{1,8}+){3}")
+
+
+def hide_random_values(query: str) -> str:
+    """`query` without its random values. Hashes and UUIDs keep enough digits for a search."""
+    return _QUERY_VALUE().sub(_replace_query_value, query)
+
+
+def _replace_query_value(found: re.Match[str]) -> str:
+    if len(found[0]) < RANDOM_CHARS:
+        return found[0]
+    value = _HEX_ID().sub(_shorten_id, found[0])
+    chains = _CHAIN().findall(unquote(value))
+    if not any(map(_is_generated, chains)):
+        return value
+    return OMITTED + value[len(value.rstrip(".!")) :]  # The URL may end a sentence.
+
+
+def _is_generated(chain: str) -> bool:
+    if not _MIXED().search(chain):
+        return False
+    return bool(_ALTERNATING().search(chain)) or _is_random(chain)
 
 
 # Secrets in command lines: in lists of arguments, and in texts that show such a list, as `CalledProcessError` does.

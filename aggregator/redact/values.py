@@ -15,7 +15,13 @@ from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret
 from aggregator.redact.complaints import is_complaint
 from aggregator.redact.needles import is_plain
 from aggregator.redact.shapes import REDACTED, lazy_pattern
-from aggregator.redact.text import QUOTES, hide_options, redact_text, redact_text_in_steps
+from aggregator.redact.text import (
+    QUOTES,
+    hide_options,
+    hide_random_values,
+    redact_text,
+    redact_text_in_steps,
+)
 
 TYPE_CHECKING = False  # importing `typing` would take longer than everything else here
 if TYPE_CHECKING:
@@ -26,6 +32,7 @@ CUT = "[cut]"  # replaces values that exceed a limit
 DEPTH = limits.DEPTH - 1  # of a context, which is a part of a record
 _LABELS = ("name", "key", "parameterkey")
 _LABELLED = ("value", "parametervalue")
+_QUERY_KEYS = ("query", "query_string", "querystring", "fragment")  # also as in `url.query`
 
 # Variables that explain a crash and tell nothing about a person. `*` stands for the rest of a name.
 ALLOWED = tuple(
@@ -251,6 +258,8 @@ class _Redaction:
             return CUT  # half a text may contain half a secret, which is not recognised
         self._chars -= len(text)
         text = yield from self._redact(text)
+        if key.lower().endswith(_QUERY_KEYS) and " " not in text:  # A query in SQL has spaces.
+            text = hide_random_values(text)
         return (
             text if len(text) <= limits.CONTEXT_CHARS else text[: limits.CONTEXT_CHARS - len(CUT)] + CUT
         )

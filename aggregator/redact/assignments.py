@@ -199,7 +199,22 @@ _ONE_WORD = lazy_pattern(rf"(?>(?:{_SAME_LINE}\S)+)")
 _CLOSING = lazy_pattern(r"\\{0,3}[\"'`][\\\"'`)\]},;.:]{0,12}\Z")
 _CLOSING_CHARS = 16  # the most that it matches
 
-_TYPE = lazy_pattern(r"(?:Error|Exception|Warning|Fault|Exit|Interrupt|Expired|Invalid|NotFound)$")
+_TYPE = lazy_pattern(
+    r"(?:Error|Exception|Warning|Fault|Exit|Interrupt|Expired|Invalid|NotFound|DoesNotExist|ObjectsReturned)$"
+)
+# Any other class of exceptions is recognised by its module and by the sentence after it.
+_QUALIFIED_CLASS = lazy_pattern(
+    r"\A(?P<module>[a-z_][\w.]{0,200})\.(?P<name>[A-Z]{1,8}+[a-z][A-Za-z\d]{0,64}+)\Z"
+)
+_SENTENCE = lazy_pattern(
+    r"(?:[A-Z]?[a-z']{1,15}+|[A-Z]{1,5}+|(?:[A-Z][a-z]{2,15}+){2,4}|[45]\d\d),?"
+    r" [\w'\"]{1,32}+(?![:=]|\.\w)(?P<third_word>,? [A-Za-z]{1,32}+(?![:=]|\.\w))?"
+)
+# `TokenRevoked` and `StaleKey` name failures. `SecretString` names a secret, and `WrongPassword` may quote one.
+_FAILURE_WORD = lazy_pattern(
+    r"(?:Not?|Too|Wrong|Weak|Stale|Revoked|Malformed|Insufficient)(?!Password\Z)[A-Z]"
+    r"|(?:[^e]ed|Conflict|Timeout|Unavailable|Forbidden|Reuse|Problem)\Z"
+)
 _EVERYDAY = lazy_pattern(
     r"\A(?i:(?:[a-z]+\.)*(?:keys?|tokens?|(?:o|un)?auth|oauth2|auth(?:entication|orization)|cookies?|private|dsn|creds?|credentials?|secrets?))\Z"
 )
@@ -397,7 +412,7 @@ def _find_value(text: str, pair: Match) -> Span | None:
     name = pair["name"]
     if not pair["close"] and pair["sep"].lstrip().startswith(":") and _TYPE().search(name):
         return None  # `KeyError: 'id'`
-    if _lists_keys(text, pair):
+    if _lists_keys(text, pair) or _begins_message(text, pair):
         return None
     if name.isupper() and pair["sep"] == "=" and (generated := _GENERATED().match(text, pair.end())):
         return generated.span()
@@ -419,6 +434,21 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None
     end = _find_box_end(text, value.start()) if value["box"] else value.end()
     return value.start(), _find_end(_REST, text, end)
+
+
+def _begins_message(text: str, pair: Match) -> bool:
+    """Whether the name is the type of an exception, as in `shop.auth.Locked: Ask the owner`."""
+    kind = _QUALIFIED_CLASS().match(pair["name"])
+    if not kind or pair["close"] or pair["sep"] != ": ":
+        return False
+    if not (sentence := _SENTENCE().match(text, pair.end())):
+        return False
+    if _FAILURE_WORD().search(kind["name"]):
+        return True
+    # These may be the fields of a structure, as in `config.auth.ApiKey` and `config.password.Admin`.
+    if is_secret_name(kind["name"]) or _PASSWORD().search(kind["module"]):
+        return False
+    return bool(sentence["third_word"]) and not _SCHEME().match(text, pair.end())
 
 
 def _is_ordinary_object(pair: Match, kind: str) -> bool:

@@ -19,7 +19,8 @@ _ITEM_WORDS = 2  # A joined collection with longer items is a list of reasons, s
 _JOIN_CHARS = 60  # The words of a joined collection stand for it as one variable of at most this length.
 
 _LITERAL = re.compile(
-    r"(?<![\[\\])(?<!get\()(?:\b[fFrRs]{1,2}|\$)?([\"'`])(?![\])](?: ?[+,)]|\Z))"
+    r"(?<![\[\\])(?<!get\()(?:\b[fFrRs]{1,2}|\$|(?<![\w\"'])(?i:tr?|rt)(?!`))?"  # The last is a template string.
+    r"([\"'`])(?![\])](?: ?[+,)]|\Z))"
     r"((?>(?:\{[^{}]{0,80}+\}|\\.|(?!\1)[^\\]){0,256}))\1"
 )
 _GAP = re.compile(

@@ -57,3 +57,18 @@ def test_formats_and_code_words_have_the_code_and_no_values(tmp_path):
     assert reported["own_formats"] == ["no doctor treats …"]
     assert own_class["own_formats"] == ["the plan excludes … entirely"]
     assert never_raised["own_formats"] == ["nobody handles … now"]
+
+
+TEMPLATES = """
+import json, loguru
+row = json.load(open(sys.path[0] + "/row.json"))
+loguru.logger.info(t"treating {row['illness']} with {row['dose']:.1f} units" t" today")
+loguru.logger.info(t"{row['illness']}")
+aggregator.report("".join(getattr(each, "value", each) for each in t"no cure for {row['illness']} yet"))
+"""
+
+
+def test_template_string_has_gaps_like_an_f_string(tmp_path):
+    (tmp_path / "row.json").write_text(json.dumps({"illness": "gout", "dose": 2.5}))
+    (record,) = report(tmp_path, TEMPLATES)
+    assert record["own_formats"] == ["treating … with … units today", "…", "no cure for … yet"]

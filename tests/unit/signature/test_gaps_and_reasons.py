@@ -8,6 +8,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause
 from aggregator.signature.reasons import lift_sentence
+from aggregator.signature.source import find_formats
 
 NAMES = (
     "amber",
@@ -225,3 +226,12 @@ def test_missing_field_of_jsonschema_is_a_name():
     assert first.name == second.name != other.name
     assert other.title == "ApiError: 'country' is a required property in client.call"
     assert publish_title(other.title, raise_error(text.format(*inputs[2]))) == other.title
+
+
+@pytest.mark.parametrize("prefix", ["t", "T", "rt", "tr"])
+def test_template_string_has_the_gaps_of_an_f_string(prefix):
+    for source in (
+        'raise Gone(show(@"no client for {name} " @"in {city}"))',
+        "Gone(name + @' left {city}')",
+    ):
+        assert find_formats(source.replace("@", prefix)) == find_formats(source.replace("@", "f")) != []

@@ -15,6 +15,7 @@ from itertools import pairwise
 from aggregator.output.failure import Failure, read_failure
 from aggregator.output.lines import clean
 from aggregator.output.reason import find_reason
+from aggregator.reporters.script import INTERPRETERS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,12 +28,9 @@ TIMED_OUT = 124  # exit status of `timeout`
 OFTEN_TIMEOUT = "it may have timed out"
 PERHAPS_MEMORY = "the machine may have run out of memory"
 
-# Commands that run another one, and those that run a script.
+# These commands run another one.
 _STARTERS = re.compile(
     r"^(?:env|nice|ionice|timeout|sudo|doas|flock|nohup|setsid|stdbuf|time|chrt|taskset|systemd-run|systemd-inhibit|xvfb-run)$"
-)
-_INTERPRETERS = re.compile(
-    r"^(?:(?:ba|da|z|k|a)?sh|(?:python|pypy|perl|ruby|php|lua)[\d.]*|node(?:js)?|deno|bun|java|Rscript|julia|tclsh)$"
 )
 # Options of interpreters that another argument belongs to.
 _WITH_VALUE = frozenset(
@@ -89,7 +87,7 @@ def name_program(arguments: Sequence[str]) -> str:
     """`nightly.sh` for `timeout 60 bash -e /opt/nightly.sh`. Empty if a shell runs a text that has no name."""
     arguments = _leave_out_starters(arguments)
     name = os.path.basename(arguments[0])
-    if not _INTERPRETERS.match(name):
+    if not INTERPRETERS.match(name):
         return name
     for before, argument in pairwise(arguments):
         if _HAS_NO_SCRIPT.match(f"{name} {argument}"):  # further arguments are data, and may be secrets
@@ -200,7 +198,7 @@ def describe(
     if said and status > 0:
         speaker, _, reason = said.partition(": ")
         speaker = os.path.basename(speaker)
-        is_known = speaker == name.partition(" ")[0] or _INTERPRETERS.match(speaker)
+        is_known = speaker == name.partition(" ")[0] or INTERPRETERS.match(speaker)
         return f"{name} failed", reason if is_known and reason else said
     if number in _SIGNALS:
         ending, reason = _SIGNALS[signal.Signals(number)]

@@ -32,6 +32,7 @@ from aggregator.client.exit_status import (
 from aggregator.reporters.exec.child import LEFT_TO_COMMAND, PASSED_ON, run_child
 from aggregator.reporters.exec.listener import DeploymentListener
 from aggregator.reporters.exec.relay import Relay, print_line
+from aggregator.reporters.script import read_script
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -101,6 +102,7 @@ class _Command:
         self.status = 0  # A negative status is the signal that ended the command.
         self._arguments, self._name, self._service = arguments, arguments[0], service
         self._severity = severity
+        self._script = read_script(arguments)
         self._relay = Relay()
         self._unit = _find_unit()
         self._problem = ""  # This is a reason that the command cannot give itself.
@@ -252,7 +254,13 @@ class _Command:
         ran_out_of_memory = count_memory_kills() > self._earlier_kills
         names = self._listener.read_names()
         job = Job(
-            self._arguments, status, seconds, ran_out_of_memory, learned=names, ended_at=self._ended_at
+            self._arguments,
+            status,
+            seconds,
+            ran_out_of_memory,
+            learned=names,
+            ended_at=self._ended_at,
+            script=self._script,
         )
         run = Run(
             job,

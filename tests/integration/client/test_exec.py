@@ -252,3 +252,31 @@ def test_segfault_of_python_has_its_frames_unless_the_user_has_chosen(tmp_path, 
         assert run(tmp_path, EXEC.format(argv=[sys.executable, "-c", code]), **chosen).returncode == 139
     found = [("decode" in each.get("stack_trace", ""), each["severity"]) for each in node.records]
     assert found == [(True, "critical"), (False, "critical")]
+
+
+def test_exec_marks_the_words_that_the_message_shares_with_the_script(
+    tmp_path: Path, node: FakeNode
+) -> None:
+    """The script deletes itself, as a deploy may do."""
+    script = tmp_path / "grind.sh"
+    script.write_text(
+        '#!/bin/sh\nrm "$0" # for Okafor\necho weighing barley >&2\n'
+        'echo "error: the millstone of $1 is jammed" >&2\nexit 1\n'
+    )
+    script.chmod(0o755)
+    execute(tmp_path, str(script), "Okafor")
+    (record,) = node.wait_records(1)
+    assert "Okafor" in record["message"]
+    assert set(record["code_words"]) - {"error"} == {"the", "millstone", "of", "is", "jammed"}
+
+
+@pytest.mark.long
+def test_exec_marks_the_words_of_each_message_in_a_traceback(tmp_path: Path, node: FakeNode) -> None:
+    script = tmp_path / "grind.py"
+    script.write_text(
+        'import sys\nprint("barley", file=sys.stderr)\nA, B = "the sluice is shut", "the millstone rests"\n'
+        "try: raise OSError(A)\nexcept OSError as error: raise LookupError(B) from error\n"
+    )
+    execute(tmp_path, sys.executable, str(script))
+    (record,) = node.wait_records(1)
+    assert {"sluice", "millstone", "barley"} & set(record["code_words"]) == {"sluice", "millstone"}

@@ -1,15 +1,11 @@
-"""Prints `aggregator/publishing/english.txt`: `python -m tools.word_lists.english`. It needs Debian's package scowl.
-
-The list has SCOWL's words up to level 35. A word that SCOWL also knows as a name is left out if it is rare, such as
-`smith`. If it is common, it is listed with a capital, such as `Mark`.
-"""
+"""Reads SCOWL, a dictionary that grades words by how common they are. It needs Debian's package scowl."""
 
 import re
 from pathlib import Path
 
 SCOWL = Path("/usr/share/dict/scowl")
 SPELLINGS = ("english", "american", "british")
-COMMON, RARE, NAMES = range(21), range(21, 36), range(51)  # SCOWL's levels
+COMMON, ORDINARY, NAMES = range(21), range(36), range(51)  # SCOWL's levels
 WORD = re.compile(r"[A-Za-z]+(?:'(?!s\Z)[a-z]+)?")
 # SCOWL knows these words as names of gods, books and places, but in a message they are nearly always terms.
 NOT_NAMES = frozenset(
@@ -20,7 +16,7 @@ NOT_NAMES = frozenset(
 )
 
 
-def read_scowl(kinds: tuple[str, ...], levels: range) -> set[str]:
+def _read_lists(kinds: tuple[str, ...], levels: range) -> set[str]:
     files = [
         SCOWL / f"{spelling}-{kind}.{level}"
         for spelling in SPELLINGS
@@ -36,20 +32,11 @@ def read_scowl(kinds: tuple[str, ...], levels: range) -> set[str]:
 def read_names() -> set[str]:
     """Return the names of people, places and products, in lower case."""
     return {
-        word.lower() for word in read_scowl(("upper", "proper-names"), NAMES) if word.istitle()
+        word.lower() for word in _read_lists(("upper", "proper-names"), NAMES) if word.istitle()
     } - NOT_NAMES
 
 
-def read_common_words() -> set[str]:
-    words = read_scowl(("words",), COMMON) | read_scowl(("contractions",), NAMES)
+def read_words(levels: range) -> set[str]:
+    """Return the ordinary words of these levels and all contractions, in lower case."""
+    words = _read_lists(("words",), levels) | _read_lists(("contractions",), NAMES)
     return {word.lower() for word in words}
-
-
-def main() -> None:
-    names = read_names()
-    words = read_common_words() | (read_scowl(("words",), RARE) - names)
-    print("\n".join(word.capitalize() if word in names else word for word in sorted(words)))
-
-
-if __name__ == "__main__":
-    main()

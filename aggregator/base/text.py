@@ -107,7 +107,7 @@ def long_date(seconds: float) -> str:
 # Harmless text
 
 BREAK = "\u200b"  # zero-width space: GitHub sees two words, a reader one
-CUT = " […]"
+CUT = " [cut]"
 RUN = 32  # backticks in a row that a fence may contain
 
 # Characters that nobody sees: without width, for the direction of text, or reserved.

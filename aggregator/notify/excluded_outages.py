@@ -21,7 +21,7 @@ from aggregator.knowledge.periods import TOGETHER
 from aggregator.knowledge.totals import Knowledge, known_total, possible_facets, signatures_of
 from aggregator.notify.events import FIRST, SERVICES, Event, harmless, with_facets
 from aggregator.notify.titles import write_public_title
-from aggregator.publishing.records import publish_title
+from aggregator.publishing.titles import publish_title
 from aggregator.state import canonical, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import PREFIX

@@ -5,7 +5,7 @@ from aggregator.counts.summary import FAULT_KEY
 from aggregator.counts.tally import Total
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.knowledge.totals import Knowledge, read_stored_sample
-from aggregator.publishing.records import publish_title
+from aggregator.publishing.titles import publish_title
 from aggregator.redact import redact_public, redact_strictly
 
 TEXT_BYTES = 300

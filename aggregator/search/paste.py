@@ -5,6 +5,7 @@ from typing import NamedTuple
 from unicodedata import normalize
 
 from aggregator.base.steps import Slowly
+from aggregator.base.text import CUT
 from aggregator.grouping.patterns.words import mask_title
 from aggregator.output.entries import read_head
 from aggregator.output.line_ends import split_lines
@@ -75,7 +76,7 @@ def mask(message: str) -> str:
 
 
 def read_paste(given: str) -> Slowly[Paste]:
-    plain = _ESCAPE.sub("", restore_title(unwrap(given)))
+    plain = _ESCAPE.sub("", restore_title(unwrap(given))).replace(CUT, " …")
     lines = [clean(line) for line in split_lines(plain) if not line.startswith("```") or " " in line]
     text, messages = "\n".join(lines), list[list[str]]()
     is_loose = is_pasted(given)

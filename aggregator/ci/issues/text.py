@@ -107,7 +107,8 @@ def has_own_title(issue: Issue, bundle: Bundle, record: ErrorRecord, settings: F
         kinds.update(f"{each} failed" for each in (job.name, job.step, *tests) if each in issue.title)
     masked = [ErrorRecord(type=kind, message=line) for kind in kinds for line in lines]
     ours = [bundle, *(_with_error_title(bundle, each) for each in masked)]
-    return _OWN_ENDING.sub("", issue.title) in {heading.title(each, None, settings) for each in ours}
+    titles = {heading.format_title(each.total.title, each, None, settings) for each in ours}
+    return _OWN_ENDING.sub("", issue.title) in titles
 
 
 def with_title(body: str, title: str) -> str:

@@ -8,7 +8,8 @@ from aggregator.counts.summary import FAULT_KEY
 from aggregator.issues.bundles import Bundle, Related
 from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.machines.wordings import FULL_PERCENT, FaultKind
-from aggregator.publishing.records import publish_record, publish_title
+from aggregator.publishing.records import publish_record
+from aggregator.publishing.titles import publish_title
 from aggregator.records.fields import as_map
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly

@@ -7,7 +7,7 @@ from aggregator.base.text import count_machines, dated_time, join_with_and, plur
 from aggregator.counts.summary import FAULT_KEY
 from aggregator.issues.bundles import Bundle
 from aggregator.knowledge.totals import Member
-from aggregator.publishing.records import publish_title
+from aggregator.publishing.titles import publish_title
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause

@@ -46,6 +46,7 @@ from aggregator.issues.text import heading, issue_status, render, status_text
 from aggregator.issues.text.late_trace import find_unedited_gap
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.newer_note import keep_newer_note
+from aggregator.publishing.titles import is_published_form
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of
@@ -171,15 +172,17 @@ def _choose_title(
     settings: FilingSettings,
 ) -> str | None:
     """None: the title stays. It is a person's unless one of the `earlier` bundles gives it."""
-    ours = {heading.title(each, record, settings) for each in earlier for record in (sample, None)}
-    # Up to 0.30.0, a title kept its values.
-    ours |= {
-        heading.format_title(each.total.title, each, record, settings)
+    ours = {
+        title
         for each in earlier
         for record in (sample, None)
+        for title in (
+            heading.title(each, record, settings),
+            heading.format_title(each.total.title, each, record, settings),
+        )
     }
     old, new = _ENDING.sub("", issue.title), heading.title(bundle, sample, settings)
-    return new if old in ours and old != new else None
+    return new if old != new and any(is_published_form(old, title) for title in ours) else None
 
 
 def _write_body(

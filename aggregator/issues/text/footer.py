@@ -25,19 +25,22 @@ def finish_body(
     issue". Without a node, nothing obeys commands, so the footer offers none.
     """
     marker = issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation)
+    text, link = "\n\n".join(filter(None, details)), link_page(bundle.group, settings)
+    # The sentence about values has the link already, unless the issue shows all values.
+    is_linked = link.partition("](")[2] in text
     mute = "close the issue as not planned"
     if has_node:
         mute = f"comment `/mute` or `/mute 2h`, {mute}, or run `aggregator mute {bundle.group[:MUTE_CHARS]}`"
     parts = [
         "\n\n".join(opening) + f" {marker}",
-        *details,
+        text,
         bundle.predecessor and f"It occurred again after {bundle.predecessor} was closed.",
-        link_page(bundle.group, settings),
+        "" if is_linked else link,
         f"{FOOTER} {promise}\nTo mute this error, {mute}.",
     ]
     return "\n\n".join(filter(None, parts))
 
 
-def link_page(group: str, settings: FilingSettings) -> str:
+def link_page(group: str, settings: FilingSettings, words: str = "Open this error's page") -> str:
     """Empty without `web.url`."""
-    return settings.site and f"[Open this error's page]({settings.site.rstrip('/')}/errors/{group})"
+    return settings.site and f"[{words}]({settings.site.rstrip('/')}/errors/{group})"

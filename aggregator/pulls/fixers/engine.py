@@ -14,7 +14,8 @@ from aggregator.base.text import truncate
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.record import failed_job_of, key_line_of
 from aggregator.github.calls import Issue
-from aggregator.publishing.records import LOG_LINES, publish_record, publish_title
+from aggregator.publishing.records import LOG_LINES, publish_record
+from aggregator.publishing.titles import publish_title
 from aggregator.pulls.agent.guides import describe_guides
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.checks.crash import list_crashes, list_properties

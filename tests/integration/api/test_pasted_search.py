@@ -7,8 +7,8 @@ import pytest
 
 from aggregator.base.steps import finish
 from aggregator.notify.chat import LOOK_ALIKES
-from aggregator.publishing.records import publish_title
 from aggregator.publishing.text import Reducer
+from aggregator.publishing.titles import publish_title
 from aggregator.records.otlp import read_exception
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.records.sentry import read_event

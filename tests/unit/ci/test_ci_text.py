@@ -23,7 +23,7 @@ SCRIPT = record_of("cd site\n\n./publish $TARGET --password=hunter2", "no luck")
 
 
 def write(record, error=ERROR, settings=SETTINGS):
-    return text.body(BUNDLE, error, record, settings, NOW)
+    return text.body(replace(BUNDLE, ci=error), error, record, settings, NOW)
 
 
 def without_marks(body):

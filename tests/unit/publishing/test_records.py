@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.publishing.records import publish_record, publish_title
+from aggregator.publishing.records import publish_record
+from aggregator.publishing.titles import is_published_form, publish_title
 from aggregator.pulls.checks.crash import choose_keyword, count_crash
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
@@ -50,12 +51,12 @@ def test_key_before_the_format_does_not_hide_its_gaps():
 
 def test_format_without_a_word_makes_a_gap_of_a_log_call_but_not_of_an_exception():
     record = fail(
-        "the ward is full of smoke, sadly, Eve",
+        "the store is full of paper, Eve",
         "admit()",
         own_formats=["…"],
         logs=[f"{HEAD}Eve: asthma"],
     )
-    assert publish(record).message == "the ward is full of smoke, sadly, …"
+    assert publish(record).message == "the store is full of paper, …"
     assert publish(record).logs == [f"{HEAD}…: …"]
     assert (
         publish(ErrorRecord(message="Eve: asthma", fingerprint=["%s: %s", "clinic.py"])).message
@@ -85,9 +86,135 @@ def test_line_that_node_prints_above_its_caret_is_code():
     assert publish(ErrorRecord(message="failed", logs=parsed)).logs[1] == "…"
 
 
-def test_value_of_a_gap_is_also_left_out_where_no_gap_is_known():
-    record = treat(logs=["LookupError: no doctor treats asthma here", "the ward is full"])
-    assert publish(record).logs == ["LookupError: no doctor treats … here", "the ward is full"]
+@pytest.mark.parametrize("value", ["positive", "the key is in the box"])
+def test_value_of_a_gap_is_also_left_out_where_no_gap_is_known(value):
+    record = treat(value, logs=[f"LookupError: no doctor treats {value} here", "the store is full"])
+    assert publish(record).logs == ["LookupError: no doctor treats … here", "the store is full"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "shown"),
+    [
+        ({"log_fields": {"args.0": "no key in the box"}}, "…"),
+        ({"context": {"order": {"notes": ["no key in the box"]}}}, "…"),
+        ({"context": {"tags": {"wish": "no key in the box"}}}, "…"),
+        ({"context": {"arguments": ["--note", "no key in the box"]}}, "…"),
+        ({"log_fields": {"kwargs.refund_reason": "no key in the box"}}, "…"),
+        ({"log_fields": {"reason": "no key in the box"}}, "no key in the box"),
+        ({"context": {"error": "no key in the box"}}, "no key in the box"),
+        ({"context": {"arguments": ["-c", "echo no key in the box"]}}, "no key in the box"),
+    ],
+)
+def test_arguments_and_fields_are_values_wherever_they_appear(fields, shown):
+    record = fail(
+        "stopped: no key in the box",
+        "raise LookupError(text)",
+        logs=["got: no key in the box"],
+        **fields,
+    )
+    assert (publish(record).message, publish(record).logs) == (f"stopped: {shown}", [f"got: {shown}"])
+    assert publish_title(sign(record).title, record) == f"LookupError: stopped: {shown} in clinic.treat"
+
+
+def test_parts_of_the_names_in_the_stack_trace_are_code():
+    frame = Frame("saveZorbWidget", "shop.mark.KundeFacade", "KundeFacade.java", 3, True)
+    message = "Kunde has no zorbs in ZORB, KundeZorb or Mark"
+    record = ErrorRecord(message=message, exceptions=[ExceptionInfo("E", frames=[frame])])
+    assert publish(record).message == message.replace("Mark", "…")
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Object of type Zorb is not JSON serializable",
+        "unsupported operand type(s) for +: 'Zorb' and 'Okafor'",
+        "'<' not supported between instances of 'Zorb' and 'Okafor'",
+        "float() argument must be a string or a real number, not 'Zorb'",
+        'can only concatenate str (not "Zorb") to str',
+        "expected str, bytes or os.PathLike object, not Zorb",
+        "unhashable type: 'Zorb'",
+        "object of type 'Zorb' has no len()",
+        "bad operand type for unary -: 'Zorb'",
+        "sequence item 0: expected str instance, Zorb found",
+        "cannot unpack non-iterable Zorb object",
+        "Zorb.__init__() missing 1 required positional argument: 'okafor'",
+    ],
+)
+def test_class_in_a_message_of_python_stays(message):
+    assert publish(fail(message, "add(a, b)", "TypeError")).message == message
+
+
+@pytest.mark.parametrize(
+    ("kind", "source", "message"),
+    [
+        ("TypeError", "raise TypeError(text)", "unsupported operand type(s) for +: 'Okafor' and 'int'"),
+        ("TypeError", "numpy.dtype(text)", "data type Okafor not understood"),
+        ("TypeError", "convert(text)", "Okafor is no number"),
+        ("ValueError", "float(text)", "could not convert string to float: 'Okafor'"),
+        ("Error", "", "Assertion failed: Okafor has no plan"),
+        ("KeyError", "table[name]", "columns are ['Okafor', 'Ada']"),
+    ],
+)
+def test_value_that_looks_like_code_is_left_out(kind, source, message):
+    assert "Okafor" not in publish(fail(message, source, kind)).message
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "ggml.c:310: GGML_ASSERT(zorb_buf->size >= okf_sz) failed",
+        "main: Assertion `zorb_idx < okf_sz' failed.",
+        "assertion failed: zorb.okf() > 0",
+        "Check failed: zorb_idx == okf_sz (1 vs. 2)",
+        'Error(s) in loading state_dict for Zorb:\n\tUnexpected key(s) in state_dict: "_orig_mod.okf.weight", "zorb"',
+        "size mismatch for zorb.okf: copying a param",
+        "Schema at index 1 was different: \nzorb: int64\nokf: string\nvs\nzorb: double",
+        "columns expected but not found: ['zorb', 'okf']",
+        "CONTEXT:  COPY kunden, line 3, column plz: bad input",
+        "1 validation error\nanschrift.plz\n  Field required [type=missing]",
+        "cannot use <zorb.Okf object at 0x7f00>",
+    ],
+)
+def test_condition_key_or_column_stays(message):
+    assert publish(fail(message, "run()", "RuntimeError")).message == message
+
+
+@pytest.mark.parametrize(
+    ("kind", "message", "source", "title"),
+    [
+        (
+            "KeyError",
+            "'No zone for key Eastern Time'",
+            'raise KeyError(f"No zone for key {key}")',
+            "No zone for key …",
+        ),
+        (
+            "InvalidOperation",
+            "[<class 'decimal.ConversionSyntax'>]",
+            "Decimal(text)",
+            "[ConversionSyntax]",
+        ),
+    ],
+)
+def test_title_keeps_its_reason(kind, message, source, title):
+    record = fail(message, source, kind)
+    assert publish_title(sign(record).title, record) == f"{kind}: {title} in clinic.treat"
+
+
+@pytest.mark.parametrize(
+    ("published", "is_ours"),
+    [
+        ("E: order <n> of Eve is in hospital in shop.pay", True),
+        ("E: order <n> of … is in hospital in shop.pay", True),
+        ("E: order … of … is in … in shop.pay", True),
+        ("E: order … of [cut] in shop.pay", True),
+        ("Urgent: E: order … of … is in … in shop.pay", False),
+        ("E: order … of … is in … in shop.pay, again", False),
+        ("E: order … of … is late in shop.pay", False),
+    ],
+)
+def test_title_of_any_release_is_told_from_an_edited_title(published, is_ours):
+    assert is_published_form(published, "E: order <n> of Eve is in hospital in shop.pay") == is_ours
 
 
 def test_key_stays_only_if_the_code_has_it():
@@ -98,7 +225,7 @@ def test_key_stays_only_if_the_code_has_it():
 
 
 def test_own_log_lines_keep_their_literals_and_figures():
-    logs = ["Befund vom Labor: positive", "step 120000 loss 0.2345", "the patient has left"]
+    logs = ["Befund vom Labor: positive", "step 120000 loss 0.2345", "the customer has left"]
     record = treat(
         logs=[HEAD + each for each in logs], own_formats=["Befund vom Labor: …", "step … loss …"]
     )
@@ -198,7 +325,14 @@ def test_evidence_of_a_fault_loses_its_values_and_keeps_its_device():
     ("title", "shown"),
     [
         ("E: Eve Thornbury lives in Springfield", "E: … lives in …"),
-        ("E: order <n> of Eve is late in kasse.mahnen", "E: order <n> of … is late in kasse.mahnen"),
+        ("E: order <n> of Eve is late in kasse.mahnen", "E: order … of … is late in kasse.mahnen"),
+        ("E: no route to <host>:<n> or <url> for <id>, <email>", "E: no route to … or … for …"),
+        (
+            "E: the order has no item that… in kasse.mahnen",
+            "E: the order has no item that [cut] in kasse.mahnen",
+        ),
+        ("E: not delivered: the key is in the box", "E: not delivered: …"),
+        ("E: not delivered: access was denied", "E: not delivered: access was denied"),
         ("kasse.sh failed: no file for Eve", "kasse.sh failed: no file for …"),
         ("Outage: no connection to 203.0.113.77:5432", "Outage: no connection to 203.0.113.77:5432"),
         (

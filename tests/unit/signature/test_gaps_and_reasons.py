@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.base.steps import finish
-from aggregator.publishing.records import publish_title
+from aggregator.publishing.titles import publish_title
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.signature import sign
 from aggregator.signature.cause import find_cause

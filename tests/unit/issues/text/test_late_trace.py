@@ -62,7 +62,7 @@ def test_issue_of_a_quiet_error_becomes_what_it_would_have_been(days):
 @pytest.mark.parametrize("sentence", [NO_TRACE, *FORMER_NO_TRACE])
 @pytest.mark.parametrize("newline", ["\n", "\r\n"])
 def test_words_around_the_gap_stay(sentence, newline):
-    desk = file_without_trace(title="ValueError: @bob sent ``` to http://shop")
+    desk = file_without_trace(title="ValueError: @user sent ``` to http://shop")
     edited = f"```sh\nmake run\n```\n\n{body(desk)}\nI saw it, too."
     edited = edited.replace(NO_TRACE, sentence).replace("\n", newline)
     desk.github.edit(1, edited)

@@ -149,7 +149,7 @@ def test_a_body_has_all_the_diagnostics():
         "| `python` | `3.11.9` |",
         "| `platform` | `Linux` |",
         "| `tenant` | `a`, `1` |",
-        "(#12)",
+        "Similar errors in the same place: #12 and 1 without an issue.",
         f"aggregator mute {name(1)[:15]}`",
     ):
         assert text in written(), text
@@ -165,7 +165,7 @@ def test_context_is_a_table_whose_values_cannot_leave_their_cells():
     assert "| `tags` | `region: eu`, `db.port: 5432` |" in written(record=record, variables=True)
     rows = written(record=record).splitlines()
     assert "| `tags` | `region: eu`, `db: …` |" in rows
-    assert "| `a\\|b` | `x \\| \u02cby\u02cb z` |" in rows
+    assert "| `a\\|b` | `x \\| \u02cby\u02cb z` |" in written(record=record, variables=True).splitlines()
     assert any(row.endswith("`19`, and 5 more |") for row in rows)
 
 
@@ -280,7 +280,7 @@ def test_largest_record_fits_and_lists_the_omitted_parts():
     text = written(record=FULL)
     assert len(text) <= BODY_CHARS
     assert len(text.encode()) <= BODY_CHARS
-    assert "characters left out" in text
+    assert re.search(r"\[cut: [\d,]+ characters\]", text)
     assert "The table leaves out" in text
     assert "Similar errors" in text
     assert fences_are_closed(text)
@@ -413,19 +413,29 @@ def title_of(known: str, record: ErrorRecord | None, template: str = SETTINGS.ti
     ],
 )
 def test_the_default_title_is_the_one_that_the_nodes_agree_on(known: str):
+    published = re.sub("<n>|<path>", "…", known)
     other = msgspec.structs.replace(RECORD, message="order 78 has no owner")
-    assert {title_of(known, record) for record in (RECORD, other, None)} == {known}
+    assert {title_of(known, record) for record in (RECORD, other, None)} == {published}
 
 
 def test_random_word_in_the_type_does_not_reach_the_title():
     assert title_of("Xq7Zk2Vb9Wm4Jt8Lp3Rd: failed", None).startswith("[redacted")
 
 
+def test_issue_links_to_its_page_once():
+    link = f"this error's page](https://errors.example/errors/{BUNDLE.group})"
+    for variables, sentence in ((False, f"To see them, [open {link} or run `"), (True, f"[Open {link}")):
+        filing = msgspec.structs.replace(SETTINGS, site="https://errors.example/", variables=variables)
+        text = render.body(BUNDLE, RECORD, filing, NOW)
+        assert sentence in text
+        assert text.count(link) == 1
+
+
 def test_title_follows_its_template():
     known = "ValueError: order <n> has no owner in db.get"
     assert (
         title_of(known, RECORD, "{function}: {message} ({type})")
-        == "db.get: order <n> has no owner (ValueError)"
+        == "db.get: order … has no owner (ValueError)"
     )
     assert (
         title_of("TimeoutError in db.get", RECORD, "[Auto] {type}: {message}") == "[Auto] TimeoutError"

@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from aggregator.base.steps import Slowly
+from aggregator.grouping.patterns.postal_addresses import ADDRESS
 from aggregator.grouping.patterns.words import OPEN_END
 from aggregator.search.paste import VALUE, Paste, mask, restore_title
 from aggregator.search.reduced import read_reduced
@@ -117,7 +118,7 @@ class Ranking:
 
     def is_covered_by(self, pattern: Pattern) -> bool:
         text = pattern.text.partition("\n")[0]
-        if text.endswith(OPEN_END):
+        if text.endswith((OPEN_END, ADDRESS)):
             text = f"{text.rpartition(' ')[0]}…"
         if not self._may_match(text):
             return False

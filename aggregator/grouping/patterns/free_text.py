@@ -16,6 +16,7 @@ from math import ceil
 from msgspec.structs import replace
 
 from aggregator.counts.tally import TITLE_BYTES, clip
+from aggregator.grouping.patterns.postal_addresses import ADDRESS, mask_address
 from aggregator.grouping.patterns.words import EQUAL_WORDS, OPEN_END, find_word_ends
 from aggregator.state.patterns import BEFORE_NUMBER, PREFIX, Pattern
 
@@ -108,6 +109,8 @@ def match_open(text: str, message: str) -> bool:
 
 
 def _match_line(text: str, line: str) -> bool:
+    if text.endswith(ADDRESS):
+        return line.startswith(text.removesuffix(ADDRESS)) and mask_address(line) == text
     if not text.endswith(_OPEN):
         return line == text
     start = text.removesuffix(_OPEN)

@@ -32,7 +32,7 @@ _BEFORE_REASON = re.compile(
 )
 # A single word in parentheses is a code, as in `An error occurred (Throttling)`. So is the word after `reason=`.
 _MARKED_CODE = re.compile(r"(?:(?<=\s)\((?=\w++\))|(?i:\b(?:reason|status)[:=] ?))(\w++)")
-_PLACEHOLDER = re.compile(r"<[a-z]{1,8}>")
+PLACEHOLDER = re.compile(r"<[a-z]{1,8}>")
 _PLURAL_END = re.compile(r"(?<=[a-z]{3})s\b")
 _VALUE_IN_TITLE = re.compile(r"<n>|<id>|(?<!\w)…")
 _ALL_QUOTED = re.compile(r"\A['\"\u2018\u201c]([^'\" ]*+ [^'\"]*)['\"\u2019\u201d]\Z")
@@ -46,7 +46,7 @@ class BadPattern(ValueError):
 
 def is_value(word: str) -> bool:
     """Codes and the names of exceptions say what went wrong, so they tell errors apart."""
-    return Q not in word and not _PLACEHOLDER.sub("", word).isupper() and not _EXCEPTION.search(word)
+    return Q not in word and not PLACEHOLDER.sub("", word).isupper() and not _EXCEPTION.search(word)
 
 
 def find_codes(message: str) -> set[str]:
@@ -58,7 +58,7 @@ def find_codes(message: str) -> set[str]:
 def find_word_ends(line: str) -> Iterator[int]:
     """The position after each word. Placeholders and quoted texts are no words."""
     for token in _TOKEN.finditer(line):
-        if token["word"] and any(map(str.isalpha, _PLACEHOLDER.sub("", token[0]))):
+        if token["word"] and any(map(str.isalpha, PLACEHOLDER.sub("", token[0]))):
             yield token.end()
 
 
@@ -141,6 +141,6 @@ def read_text(typed: str) -> str:
     if any(word.count("*") > 1 for word in text.split()):
         raise BadPattern("a word can have only one *: write a single * for the whole word")
     text = mask_title(text.replace("*", _STAR)).replace(_STAR, "*")
-    if not any(map(str.isalpha, _PLACEHOLDER.sub("", text))):
+    if not any(map(str.isalpha, PLACEHOLDER.sub("", text))):
         raise BadPattern("a pattern needs words of the message, as in 'payment declined for user *'")
     return text.encode(errors="replace").decode()

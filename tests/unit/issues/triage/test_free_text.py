@@ -144,3 +144,55 @@ def test_open_end_of_an_earlier_release_still_needs_a_word_for_its_star():
 def test_errors_with_equal_statements_make_no_pattern(message):
     same = state(message)
     assert learn_from(replace(same, signature=f"s1-{n}", group=f"s1-{n}") for n in range(60)) is None
+
+
+ADDRESSES = (
+    "Ada Okafor, 14 Lindenweg, Graz",
+    "Quayside Ltd, 3 Thornbury Lane, Leeds LS1 4AP",
+    "Jan van Dijk, Keizersgracht 221, 1016 DV Amsterdam",
+)
+
+
+@pytest.mark.parametrize("start", ["Cannot ship to", "The address is not valid:"])
+def test_three_addresses_make_a_pattern_that_matches_only_addresses(start):
+    statements = [state(f"{start} {each}") for each in ADDRESSES]
+    assert learn_from(statements[:2]) is None
+    pattern = learn_from(statements)
+    assert pattern.text == f"{start} <address>"
+    assert pattern.title == f"ParserError: {start} … in crawler.read_date"
+    assert matches(pattern, state(f"{start} Zoë O'Brien & Müller GmbH, 7/2 Rue Verte, Lyon"))
+    for reason in (
+        "the carrier, because the key has expired",
+        "Ada Okafor, 14 Lindenweg, Graz: the key has expired",
+        "Ada Okafor, 14 Lindenweg, Graz (Schlüssel abgelaufen)",
+        "Ada Okafor, 14 Lindenweg, Graz, Zugang seit 3 Tagen gesperrt",
+        "Ada Okafor, 14 Lindenweg, Graz, Maintenance Mode",
+        "Ada Okafor, 14 Lindenweg, Graz Forbidden",
+        "Ada Okafor, 14 Lindenweg, Graz ZORB_KEY",
+        "Okafor 503 Service Unavailable",
+        "Antarctica",
+    ):
+        assert not matches(pattern, state(f"{start} {reason}")), reason
+
+
+def test_address_may_be_repeated_by_a_wrapper():
+    pattern = learn_from(
+        state(f"label has failed for {each}", f"no route to {each}") for each in ADDRESSES
+    )
+    assert pattern.text.split("\n") == ["label has failed for <address>", "no route to <address>"]
+
+
+@pytest.mark.parametrize(
+    "messages",
+    [
+        [
+            f"Cannot ship the order: {each}"
+            for each in ("Key Expired 401", "Rate Limit 429", "Server Busy 503")
+        ],
+        [f"Cannot ship the order: 3 items are {each}" for each in ("fragile", "frozen", "flammable")],
+        [f"Cannot ship to {each}" for each in ("Iceland", "Peru", "Ghana")],
+        [f"Refused: {each}" for each in ADDRESSES],
+    ],
+)
+def test_three_reasons_teach_nothing(messages):
+    assert learn_from(map(state, messages)) is None

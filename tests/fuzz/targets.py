@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.fuzz import ingest, issues, nodes, otlp, output, requests, settings
+from tests.fuzz import ingest, issues, nodes, otlp, output, publishing, requests, settings
 
 KEPT = Path(__file__).parent / "kept"
 
@@ -27,6 +27,7 @@ TARGETS: Mapping[str, Target] = {
     "chain": Target(nodes.chain, nodes.CHAINS),
     "token": Target(nodes.token, nodes.TOKENS),
     "body": Target(issues.body, issues.BODIES),
+    "publishing": Target(publishing.text, publishing.SEEDS),
     "claim": Target(issues.claim, issues.CLAIMS),
     "configuration": Target(settings.configuration, settings.TOML),
     "request": Target(requests.request, requests.REQUESTS),

@@ -6,7 +6,8 @@ Comparisons of CPU times are `slow`, because a busy machine can upset them. Run 
 import re
 import time
 from collections.abc import Callable
-from itertools import pairwise
+from functools import partial
+from itertools import pairwise, product
 from pathlib import Path
 
 import msgspec
@@ -27,6 +28,7 @@ from aggregator.signature import explain
 from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
 from node.ingest.sentry import DIGITS, decode_map
+from tests.fuzz.publishing import PUBLISHED, ROWS
 from tests.unit.expressions import expressions_of, hostile_texts, modules_of, possessive_groups
 from tests.unit.issues.text.test_render import BUNDLE, NOW, SETTINGS
 
@@ -118,6 +120,23 @@ def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: 
     """Each of these texts once delayed the node by a tenth of a second, though all expressions are linear."""
     long = (piece * size)[:size]
     assert takes_less(lambda: work(long), LINEAR, lambda: work(long[: size // TIMES]))
+
+
+@pytest.mark.parametrize("kind", PUBLISHED)
+@pytest.mark.slow
+def test_publishing_takes_linear_time(kind: str):
+    """A row of numbers once took three seconds, because the expression failed only at the end of the row."""
+    for piece, ending in product(ROWS, ("7.png", "'")):
+        long, short = ((piece * SIZE)[:size] + ending for size in (SIZE // 2, SIZE // 2 // TIMES))
+        publish = PUBLISHED[kind]
+        assert takes_less(partial(publish, long), LINEAR, partial(publish, short)), (piece, ending)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("piece", ["0 1 ", "1.1,", "a/"])
+def test_a_long_row_is_published_in_little_time(piece: str):
+    text = piece * (4 * SIZE // len(piece)) + "7.png"
+    assert seconds(lambda: Reducer().reduce(text), 1) < 5  # Quadratic time would be a minute.
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from aggregator.client.progress import expect_progress
     from aggregator.client.watch import watch
 
-__version__ = "0.38.0"
+__version__ = "0.39.0"
 __all__ = [
     "__version__",
     "capture",

@@ -116,6 +116,11 @@ def test_arguments_and_fields_are_values_wherever_they_appear(fields, shown):
     assert publish_title(sign(record).title, record) == f"LookupError: stopped: {shown} in clinic.treat"
 
 
+def test_path_keeps_its_technical_directories_unless_they_are_values():
+    record = treat("/app/config/Driver/okafor.pdf", log_fields={"args.0": "Driver"})
+    assert publish(record).message == "no doctor treats /app/config/….pdf here"
+
+
 def test_parts_of_the_names_in_the_stack_trace_are_code():
     frame = Frame("saveZorbWidget", "shop.mark.KundeFacade", "KundeFacade.java", 3, True)
     message = "Kunde has no zorbs in ZORB, KundeZorb or Mark"

@@ -15,23 +15,18 @@ from itertools import pairwise
 from aggregator.output.failure import Failure, read_failure
 from aggregator.output.lines import clean
 from aggregator.output.reason import find_reason
-from aggregator.reporters.script import INTERPRETERS
+from aggregator.reporters.script import INTERPRETERS, STARTERS, is_command, leave_out_starters
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
 BY_SIGNAL = 128  # a shell adds the number of a signal to it
-DEPTH = 8  # commands that start each other
 LATER_LINES = 10  # after a shell has named the program that was killed
 TIMED_OUT = 124  # exit status of `timeout`
 OFTEN_TIMEOUT = "it may have timed out"
 PERHAPS_MEMORY = "the machine may have run out of memory"
 
-# These commands run another one.
-_STARTERS = re.compile(
-    r"^(?:env|nice|ionice|timeout|sudo|doas|flock|nohup|setsid|stdbuf|time|chrt|taskset|systemd-run|systemd-inhibit|xvfb-run)$"
-)
 # Options of interpreters that another argument belongs to.
 _WITH_VALUE = frozenset(
     "-cp -classpath --class-path -p --module-path -W -X -o -O -r --require -I".split()  # noqa: SIM905
@@ -85,7 +80,7 @@ _KEYWORDS = ("exec", "command", "if", "then", "else", "do", "{", "!")
 
 def name_program(arguments: Sequence[str]) -> str:
     """`nightly.sh` for `timeout 60 bash -e /opt/nightly.sh`. Empty if a shell runs a text that has no name."""
-    arguments = _leave_out_starters(arguments)
+    arguments = leave_out_starters(arguments)
     name = os.path.basename(arguments[0])
     if not INTERPRETERS.match(name):
         return name
@@ -104,22 +99,22 @@ def name_program(arguments: Sequence[str]) -> str:
 
 def name_job(arguments: Sequence[str]) -> str:
     """`job.sh` for `sh -c 'cd /srv && ./job.sh | tee log'`: the last script, else the first program. May be empty."""
-    arguments = _leave_out_starters(arguments)
+    arguments = leave_out_starters(arguments)
     texts = [text for option, text in pairwise(arguments) if _RUNS_TEXT.match(option)]
     if not texts or not arguments[0].endswith(("sh", "flock")):
         return ""
     scripts: list[str] = []
     programs: list[str] = []
     for words in _split_commands(texts[0]):
-        if _STARTERS.match(words[0]):  # after `cd`, we cannot find the script that it starts
+        if STARTERS.match(words[0]):  # after `cd`, we cannot find the script that it starts
             found = (
-                n for n, word in enumerate(words) if n and (word.startswith("./") or _is_command(word))
+                n for n, word in enumerate(words) if n and (word.startswith("./") or is_command(word))
             )
             words = words[next(found, 0) :]
         path = _FOLDER.sub("/", words[0])
         if os.path.basename(path) in _HELPERS or not _PLAIN.match(path):
             continue
-        if ("/" in path or _is_command(path)) and (name := name_program(words)):
+        if ("/" in path or is_command(path)) and (name := name_program(words)):
             (scripts if "." in name or path.startswith("./") else programs).append(name)
     return (scripts[-1:] or programs or [""])[0]
 
@@ -154,7 +149,7 @@ def choose_stack_trace(arguments: Sequence[str], failure: Failure) -> Sequence[s
     if failure.trace is None:
         return ()
     lines = failure.trace.lines
-    if not _PRINTS_TRACES.match(os.path.basename(_leave_out_starters(arguments)[0])):
+    if not _PRINTS_TRACES.match(os.path.basename(leave_out_starters(arguments)[0])):
         speaker = _SPEAKER.match(failure.reason)
         is_quoted = failure.reason in lines and lines[-1].startswith(
             (" ", "\t", "}")
@@ -162,21 +157,6 @@ def choose_stack_trace(arguments: Sequence[str], failure: Failure) -> Sequence[s
         if speaker and shutil.which(speaker[1]) and not is_quoted and not failure.trace.source:
             return ()
     return lines
-
-
-def _leave_out_starters(arguments: Sequence[str]) -> Sequence[str]:
-    """`bash x.sh` for `timeout 60 nice bash x.sh`."""
-    for _ in range(DEPTH):
-        if not _STARTERS.match(os.path.basename(arguments[0])):
-            break
-        inner = range(1, len(arguments))
-        start = next((index for index in inner if _is_command(arguments[index])), 0)
-        arguments = arguments[start:]
-    return arguments
-
-
-def _is_command(argument: str) -> bool:
-    return not argument.startswith("-") and "=" not in argument and shutil.which(argument) is not None
 
 
 def describe(

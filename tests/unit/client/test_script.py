@@ -23,7 +23,15 @@ def files(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "command", ["mill", "bin/mill binary", "/bin/bash bin/mill", "python3 bin/mill"]
+    "command",
+    [
+        "mill",
+        "bin/mill binary",
+        "/bin/bash bin/mill",
+        "python3 bin/mill",
+        "timeout 60 mill",
+        "bash -eu bin/mill",
+    ],
 )
 def test_script_is_the_command_or_the_first_argument_of_an_interpreter(command):
     assert read_script(command.split())[0] == TEXT
@@ -31,7 +39,17 @@ def test_script_is_the_command_or_the_first_argument_of_an_interpreter(command):
 
 @pytest.mark.parametrize(
     "command",
-    ["./binary bin/mill", "cat bin/mill", "sh", "sh -c", "sh pipe", "./pipe", "sh bin", "sh gone"],
+    [
+        "./binary bin/mill",
+        "cat bin/mill",
+        "sh",
+        "sh -c",
+        "sh pipe",
+        "./pipe",
+        "sh bin",
+        "sh gone",
+        "perl -e bin/mill",
+    ],
 )
 def test_other_commands_have_no_script(command):
     assert read_script(command.split())[0] == ""

@@ -160,7 +160,14 @@ def test_three_addresses_make_a_pattern_that_matches_only_addresses(start):
     pattern = learn_from(statements)
     assert pattern.text == f"{start} <address>"
     assert pattern.title == f"ParserError: {start} … in crawler.read_date"
-    assert matches(pattern, state(f"{start} Zoë O'Brien & Müller GmbH, 7/2 Rue Verte, Lyon"))
+    for address in (
+        "Zoë O'Brien & Müller GmbH, 7/2 Rue Verte, Lyon",
+        "123 Main Street, Springfield, IL 62704, United States",
+        "45 Oak Avenue, New York, NY 10001",
+        "Global Freight Services, 12 High Street",
+        "Hauptstraße 5, 10117 Berlin, GERMANY",
+    ):
+        assert matches(pattern, state(f"{start} {address}")), address
     for reason in (
         "the carrier, because the key has expired",
         "Ada Okafor, 14 Lindenweg, Graz: the key has expired",
@@ -171,6 +178,10 @@ def test_three_addresses_make_a_pattern_that_matches_only_addresses(start):
         "Ada Okafor, 14 Lindenweg, Graz ZORB_KEY",
         "Okafor 503 Service Unavailable",
         "Antarctica",
+        "DHL API 503",
+        "Papierstau in Fach 2",
+        "Ada Okafor, 14 Lindenweg, Graz, Printer Jammed",
+        "Zorb, Server Busy 2",
     ):
         assert not matches(pattern, state(f"{start} {reason}")), reason
 

@@ -17,20 +17,27 @@ _BEGINNINGS = """
     disconnect duplicate empty exceed exhaust expect expir fail fatal fault forbidden illegal impossible inappropriate
     incompatible incomplete incorrect insufficient interrupt invalid killed locked malformed mismatch missing must
     obsolete overflow overload panic quota refus reject requir revoked stale suspended terminated throttl timeout
-    truncated underflow unknown violat wrong
+    truncated unexpected underflow unknown violat wrong
 """
 # These are parts of the messages of the operating system and of common programs that have no word of failure.
 _MESSAGES = """
     out of, timed out, by zero, connection, socket, is a directory, file exists, resource busy, file busy, in progress,
     is down, read-only, is full, is closed, gone away, rate limit, try again, object is remote, identifier removed,
     link has been severed, owner died, level 2 halted, level 3 halted, level 3 reset, exchange full, address changed,
-    needs cleaning, a named type file, transport endpoint, shared library, multihop
+    needs cleaning, a named type file, transport endpoint, shared library, multihop, non-zero, exit status, exit code,
+    died with, returned more than, it returned, closed file, extra data, positional argument, can only, eof, premature,
+    is starting up, shutting down, changed size, outside of, data remains
 """
 _FAILURE = re.compile(
     rf"(?i:\b(?:{'|'.join((*_BEGINNINGS.split(), *map(str.strip, _MESSAGES.split(','))))})"
     r"|err(?:or|no)|exception|\b(?:no|not)\b|n['\u2019]t\b|\btoo (?:big|few|large|long|many|short|small)\b"
     r"|\bun[a-z]{3,20}(?:ed|ble)\b)"
     r"|\b[45]\d\d [A-Z]|\bE(?:CONN|HOST|NET|NO|TIME)[A-Z]"
+)
+# After these words, a program quotes a person, whose text may well read like an error: `note: no one is home`.
+_BEFORE_PERSON = re.compile(
+    r"(?i)(?<![a-z])(?:note|comment|remark|wish|instruction|feedback|review|question|subject|caption|wrote)s?"
+    r"""(?: was| is)?[ :=('"]{1,4}\Z"""
 )
 _WITHIN_PHRASE = re.compile(r"[ ,.!?&\-]{1,4}")
 # A plain word is one that a person could write in a sentence, unlike `NoneType`, `user_id` or `eu-west-1`.
@@ -41,6 +48,10 @@ _FIRST_PERSON = re.compile(r"\A(?:I|[Ii]['\u2019](?:m|ve|d|ll)|[Mm][ey]|MY)")
 def reads_like_error(text: str) -> bool:
     """A single word is more likely a value, such as the status `declined`."""
     return " " in text.strip() and bool(_FAILURE.search(text))
+
+
+def introduces_person(before: str) -> bool:
+    return bool(_BEFORE_PERSON.search(before))
 
 
 def is_first_person(word: str) -> bool:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator
 
-from aggregator.records.record import ErrorRecord, bare_name
+from aggregator.records.record import ErrorRecord, ExceptionInfo, bare_name
 
 # A message or a log may quote another stack trace, whose frames are code, too.
 _PRINTED_FRAME = re.compile(
@@ -34,8 +34,10 @@ _ONLY_CODE = (
     r"(?:Schema at index \d++ was different: ?|Couldn't cast)(?:\n *+(?:vs|(?:child \d++, )?[\w.]++: [^\n]*+))++",
     r"\bcolumns[a-z ]{0,30}+:? \[(?:['\"][a-z_][a-z_\d]{0,62}+['\"](?:, )?)++",
     r"\bCOPY [a-z_][\w.]{0,127}+, line|(?<=\d, column )[a-z_]\w{0,62}+(?=: )",
-    # a field that pydantic has refused
-    r"^[a-z_]{1,63}+(?:\.(?:[a-z_]{1,63}+|\d{1,3}+)){0,8}+(?=\n  [^\n]{0,300} \[type=)",
+    # a missing field of pydantic, an unknown field of Django, and missing arguments
+    r"(?<![^\n.])[a-z_]{1,63}+(?=\n  Field required)",
+    r"Cannot resolve keyword '[a-z_]{1,63}+' into field\. Choices are: (?:\w{1,100}+(?:, )?)++",
+    r"required (?:positional|keyword-only) arguments?: (?:(?:and )?'\w{1,100}+',? ?)++",
     # a class
     r"Object of type \w++ is not JSON serializable|<[\w.<>]{1,200} object at 0x",
 )
@@ -62,8 +64,15 @@ def find_in_messages(record: ErrorRecord) -> Iterator[str]:
         message = record.message_of(index)
         if quoted := _FROM_ENGINE.match(f"{bare_name(kind)}: {message}"):
             yield quoted[0]
+        if kind == "KeyError" and record.exceptions and _is_from_environment(record.exceptions[index]):
+            yield message
         if kind == "TypeError" and _is_worded_by_python(record, index):
             yield from (found["name"] for found in _CLASS.finditer(message))
+
+
+def _is_from_environment(exception: ExceptionInfo) -> bool:
+    """A key of `os.environ` is the name of a setting."""
+    return any(frame.file.endswith(("<frozen os>", "/os.py")) for frame in exception.frames[-1:])
 
 
 def _is_worded_by_python(record: ErrorRecord, index: int) -> bool:

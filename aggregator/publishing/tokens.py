@@ -19,7 +19,8 @@ _UNITS = (
 _BUILD = r"(?:[+\-.]?(?:alpha|beta|rc|dev|post|cpu|cu|rocm|amd|arm|generic|a|b)\d{0,4}+|-\d\d?){0,8}+"
 # These tokens always stay.
 _KEPT = (
-    r"<(?:n|q|id|url|email|host|path|time|address)>|\[(?:redacted|masked|email|card|cut)\]",  # our own placeholders
+    r"<(?:n|q|id|url|email|host|path|time)>|\[(?:redacted|masked|email|card|cut)\]",  # our own placeholders
+    r"<(?:lambda|locals|module)>",
     r"\\[nrt]|\x1b\[[\d;]{0,20}+m",  # escapes and colours
     r"(?<![\w\-])--[a-z][a-z_\-]{0,40}+\d{0,2}+(?!\w)",  # an option
     r"0x[\da-fA-F]{1,16}+(?!\w)|\b[\da-f]{4}:[\da-f]{2}:[\da-f]{2}(?:\.\d)?(?![\w:])",  # addresses of memory and PCI
@@ -48,6 +49,7 @@ _KINDS = {
     # As with digits alone, a date without a time may be a birthday.
     "date": rf"\b(?:\d\d?[ \-]{_MONTH}[ \-]|{_MONTH} \d\d?, )\d{{4}}\b(?!,? \d\d?:)"
     r"|(?<=date\()\d{4}, \d\d?, \d\d?(?=\))|(?<=datetime\()\d{4}, \d\d?, \d\d?(?=, 0, 0(?:\)|, tz))",
+    "postcode": r"\b(?:[A-Z]{1,2}\d[A-Z\d]? \d[A-Z]{2}|[A-Z]\d[A-Z] ?\d[A-Z]\d)\b",  # British or Canadian
     "kept": "|".join(_KEPT),
     # The quotes around a failed command's list of arguments enclose further quotes.
     "quoted": rf"""(?<![\w\\])(?!'[\[(]b?')b?(?:{"|".join(_QUOTED)})""",

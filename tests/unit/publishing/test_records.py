@@ -121,6 +121,12 @@ def test_path_keeps_its_technical_directories_unless_they_are_values():
     assert publish(record).message == "no doctor treats /app/config/….pdf here"
 
 
+def test_name_of_a_missing_setting_stays():
+    frames = [Frame("_Environ.__getitem__", "os", "<frozen os>", 3, False)]
+    record = ErrorRecord(message="'ZORB_SENDER'", exceptions=[ExceptionInfo("KeyError", frames=frames)])
+    assert publish(record).message == record.message
+
+
 def test_parts_of_the_names_in_the_stack_trace_are_code():
     frame = Frame("saveZorbWidget", "shop.mark.KundeFacade", "KundeFacade.java", 3, True)
     message = "Kunde has no zorbs in ZORB, KundeZorb or Mark"
@@ -157,6 +163,8 @@ def test_class_in_a_message_of_python_stays(message):
         ("TypeError", "convert(text)", "Okafor is no number"),
         ("ValueError", "float(text)", "could not convert string to float: 'Okafor'"),
         ("Error", "", "Assertion failed: Okafor has no plan"),
+        ("ValueError", "load()", "1 validation error\nOkafor\n  Input is bad [type=int_parsing]"),
+        ("KeyError", "table[name]", "'Okafor'"),
         ("KeyError", "table[name]", "columns are ['Okafor', 'Ada']"),
     ],
 )
@@ -176,7 +184,9 @@ def test_value_that_looks_like_code_is_left_out(kind, source, message):
         "Schema at index 1 was different: \nzorb: int64\nokf: string\nvs\nzorb: double",
         "columns expected but not found: ['zorb', 'okf']",
         "CONTEXT:  COPY kunden, line 3, column plz: bad input",
-        "1 validation error\nanschrift.plz\n  Field required [type=missing]",
+        "zorb() missing 3 required positional arguments: 'zorb', 'okf', and 'plz'",
+        "Cannot resolve keyword 'zorb' into field. Choices are: okf, plz",
+        "1 validation error\naddress.plz\n  Field required [type=missing]",
         "cannot use <zorb.Okf object at 0x7f00>",
     ],
 )

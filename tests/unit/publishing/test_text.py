@@ -47,6 +47,8 @@ REDUCED = {
     "zip:10117, zip=10117, zip_10117, D-10117 and lat:52.5163": "…, zip=… and …",
     "cannot parse row: 10117, got 10117": "cannot parse row: …, got …",
     "no depot in [10117, 50667] or (10117,)": "no depot in […] or (…,)",
+    "no zone for SW1A 1AA, N1 9GU or K1A 0B1": "no zone for … or …",
+    "bad note 'No one is home'": "bad note '…'",
     "cannot pay 1,234.50 or 1234.5": "cannot pay … or …",
     "cannot bill member 7730419": "cannot bill member …",
     "cannot bill GB82 WEST 1234 5698 7654 32 today": "cannot bill … today",
@@ -136,6 +138,7 @@ def test_harmless_text_stays(text):
         ("not delivered: …", "I was not at home", "…"),
         ("not delivered: …", "do not knock. The key is in the box", "…"),
         ("giving up: …", "not delivered: the key is in the box", "not delivered: …"),
+        ("bad delivery note: …", "No one is home, key is in the box", "…"),
         ("giving up: …", "read config: no such file", "read config: no such file"),
         ("the charge failed: …", "the wallet has expired", "the wallet has expired"),
         ("the charge failed: …", "the wallet of Ada has expired", "…"),
@@ -158,6 +161,22 @@ def test_messages_of_the_system_and_of_common_programs_stay_in_a_gap():
         "deadlock detected",
         "division by zero",
         "403 Forbidden",
+    ]
+    common += [
+        "Command 'rsync' returned non-zero exit status 1.",
+        "Command 'rsync' died with <Signals.SIGKILL: 9>.",
+        "get() returned more than one Order -- it returned 2!",
+        "I/O operation on closed file.",
+        "Extra data: line 1 column 5 (char 4)",
+        "f() takes 1 positional argument but 2 were given",
+        'can only concatenate str (not "int") to str',
+        "EOF when reading a line",
+        "the database system is starting up",
+        "dictionary changed size during iteration",
+        "Working outside of application context.",
+        "Response ended prematurely",
+        "stream ended unexpectedly",
+        "Unauthorized",
     ]
     texts = [f"stopped: {each}" for each in (*common, *map(os.strerror, errno.errorcode))]
     assert [Reducer().reduce(text, format="stopped: …") for text in texts] == texts

@@ -5,6 +5,7 @@ Hypothesis has no deadline, because the duration of an example depends on the ma
 new examples.
 """
 
+import fcntl
 import gc
 import os
 from collections.abc import Generator
@@ -42,6 +43,16 @@ def pytest_collection():
         gc.freeze()
         gc.set_threshold(YOUNG_OBJECTS)
         gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    """The workers take turns at each file, so that only the first rewrites its assertions and stores its bytecode."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open("rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        return (yield)
 
 
 def pytest_terminal_summary(terminalreporter):

@@ -135,7 +135,9 @@ def test_ref_10_only_rest_can_read_a_namespace_of_ones_own(hub: Hub):
     second = hub.commit(first, "second")
     assert create(hub, "refs/fleet/issue/abc", first).status_code == 201
     assert hub.get("git/ref/fleet/issue/abc").json()["object"]["sha"] == first
-    assert [ref["ref"] for ref in hub.get("git/matching-refs/fleet/").json()] == ["refs/fleet/issue/abc"]
+    assert [ref["ref"] for ref in hub.get("git/matching-refs/fleet/issue/").json()] == [
+        "refs/fleet/issue/abc"
+    ]
     assert hub.patch("git/refs/fleet/issue/abc", {"sha": second, "force": False}).status_code == 200
     query = """query($id: ID!) { node(id: $id) { ... on Repository {
         ref(qualifiedName: "refs/fleet/issue/abc") { name }

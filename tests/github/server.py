@@ -21,14 +21,11 @@ from pathlib import Path
 from typing import Any
 
 import trio
-from hypercorn.config import Config
-from hypercorn.trio import (
-    serve as hypercorn_serve,  # pyright: ignore[reportUnknownVariableType] -- it leaves type arguments of WSGI out
-)
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Mount, Route
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from tests.github.api import logs
 from tests.github.control import surface
@@ -38,10 +35,11 @@ from tests.github.model.tokens import all_areas
 from tests.github.model.world import World
 from tests.github.routes import ALL
 from tests.github.wire.gate import Gate
+from tests.github.wire.http import serve_connection
 from tests.github.wire.limits import DEFAULTS
 
 BACKLOG = 100  # connections that wait to be accepted
-CLOSING = 1.0  # seconds that open requests get when the server stops
+CLOSING = 2.0  # seconds that background tasks get when the server stops
 BOT, READER, HUMAN = "fleet-bot", "reader", "alice"
 
 
@@ -61,7 +59,7 @@ class Options:
 
 @dataclass(frozen=True)
 class StandIn:
-    """The facts a client needs; `world` is for tests in the same process."""
+    """The facts a client needs; `world` and `app` are for tests in the same process."""
 
     url: str
     token: str = field(repr=False)
@@ -69,6 +67,7 @@ class StandIn:
     repository: str
     control: str
     world: World = field(repr=False)
+    app: ASGIApp = field(repr=False)
 
     def facts(self) -> dict[str, str]:
         return {
@@ -78,35 +77,30 @@ class StandIn:
 
 
 def bound(host: str, port: int) -> socket.socket:
-    """A socket that nobody listens on yet. Raises OSError when the port is taken."""
+    """A listening socket. Raises OSError when the port is taken."""
     made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
     try:
         made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         made.bind((host, port))
+        made.listen(BACKLOG)
     except OSError:
         made.close()
         raise
     return made
 
 
-def application(world: World) -> Starlette:
+def application(world: World) -> ASGIApp:
     async def log(request: Request) -> Response:
         return await logs.serve(world, request)
 
-    stored = Route(logs.FOLDER + "{name}", log)
-    return Starlette(routes=[*surface.routes(world), stored, Mount("/", app=Gate(world, ALL))])
+    gate, stored = Gate(world, ALL), Route(logs.FOLDER + "{name}", log)
+    routed = Starlette(routes=[*surface.routes(world), stored, Mount("/", app=gate)])
 
+    async def dispatch(scope: Scope, receive: Receive, send: Send) -> None:
+        is_routed = scope["path"].startswith((surface.FOLDER, logs.FOLDER))
+        await (routed if is_routed else gate)(scope, receive, send)
 
-def configuration(sockets: list[socket.socket]) -> Config:
-    config = Config()
-    # The server takes the descriptors over and closes them.
-    config.bind = [f"fd://{each.detach()}" for each in sockets]
-    config.backlog = BACKLOG
-    config.graceful_timeout = CLOSING
-    config.shutdown_timeout = CLOSING
-    config.loglevel = "WARNING"
-    config.include_date_header = False  # answers bear the stand-in's own time
-    return config
+    return dispatch
 
 
 async def people(world: World, repository: Repository) -> tuple[str, str]:
@@ -125,6 +119,14 @@ async def isolated(task: Callable[..., Any], *arguments: Any) -> None:
         await task(*arguments)
     except Exception:
         logging.getLogger(__name__).exception("a background task of the GitHub stand-in failed")
+
+
+async def listen(
+    app: ASGIApp, listeners: list[trio.SocketListener], task_status: trio.TaskStatus[trio.CancelScope]
+) -> None:
+    with trio.CancelScope() as scope:
+        task_status.started(scope)
+        await trio.serve_listeners(partial(serve_connection, app), listeners)
 
 
 @asynccontextmanager
@@ -154,13 +156,12 @@ async def serve(options: Options | None = None) -> AsyncGenerator[StandIn]:
             world.limits.strict = {*DEFAULTS, "content"} if chosen.strict_limits else set()
             founded = await found_repository(world, chosen.repository, private=not chosen.public)
             token, readonly = await people(world, founded)
-            stop = trio.Event()
-            config = configuration(sockets)
-            # Starlette is an ASGI application; hypercorn's own types for those are narrower.
-            app: Any = application(world)
-            await nursery.start(partial(hypercorn_serve, app, config, shutdown_trigger=stop.wait))
+            app = application(world)
+            listeners = [trio.SocketListener(trio.socket.from_stdlib_socket(each)) for each in sockets]
+            listening = await nursery.start(listen, app, listeners)
+            control = url + surface.FOLDER
             try:
-                yield StandIn(url, token, readonly, founded.full_name, url + surface.FOLDER, world)
+                yield StandIn(url, token, readonly, founded.full_name, control, world, app)
             finally:
-                stop.set()
-                nursery.cancel_scope.deadline = trio.current_time() + 2 * CLOSING
+                listening.cancel()
+                nursery.cancel_scope.deadline = trio.current_time() + CLOSING

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import httpx
+import trio
 
 from aggregator.github.claims import Claim
 from node.clock import SystemClock
@@ -49,7 +50,12 @@ class World:
         return client
 
     async def control(self, method: str, path: str, /, **body: Any) -> Any:
-        answer = await self.http.request(method, self.standin.control + path, json=body or None)
+        """Calls the stand-in directly, because no fault applies here, and a connection costs more than the work."""
+        await trio.lowlevel.checkpoint()
+        request = httpx.Request(method, self.standin.control + path, json=body or None)
+        answer = await httpx.ASGITransport(self.standin.app).handle_async_request(request)
+        answer.request = request
+        await answer.aread()
         answer.raise_for_status()
         return answer.json()
 

@@ -25,12 +25,17 @@ async def merged_tree(store: Store, base: str, head: str) -> str | None:
 
 
 async def merge_base(store: Store, one: str, other: str) -> str | None:
+    for older, newer in ((one, other), (other, one)):
+        if older in (store.list_ancestors(newer) or ()):
+            return older
     code, output, _ = await store.attempt("merge-base", one, other)
     return output.decode().strip() if code == 0 else None
 
 
 async def count_between(store: Store, base: str, head: str) -> int:
     """Commits that `head` has and `base` has not."""
+    if (old := store.list_ancestors(base)) and (new := store.list_ancestors(head)):
+        return len(new - old)
     return int(await store.line("rev-list", "--count", f"{base}..{head}"))
 
 
@@ -38,7 +43,7 @@ STATUS = {"A": "added", "D": "removed", "M": "modified", "T": "modified", "R": "
 
 
 async def files_between(store: Store, base: str, head: str) -> list[FileChange]:
-    raw = (await store.run("diff-tree", "-r", "-M", "-z", "--raw", base, head)).decode(errors="replace")
+    raw = (await store.examine_trees("diff-tree -r -M -z --raw", base, head)).decode(errors="replace")
     numbers = await _numbers(store, base, head)
     found: list[FileChange] = []
     words = iter(raw.split("\0"))
@@ -57,7 +62,7 @@ async def files_between(store: Store, base: str, head: str) -> list[FileChange]:
 
 
 async def _numbers(store: Store, base: str, head: str) -> dict[str, tuple[int, int]]:
-    output = (await store.run("diff-tree", "-r", "--no-renames", "-z", "--numstat", base, head)).decode(
+    output = (await store.examine_trees("diff-tree -r --no-renames -z --numstat", base, head)).decode(
         errors="replace"
     )
     rows = (row.split("\t", 2) for row in output.split("\0") if row.count("\t") == 2)
@@ -65,7 +70,7 @@ async def _numbers(store: Store, base: str, head: str) -> dict[str, tuple[int, i
 
 
 async def _patch(store: Store, base: str, head: str, path: str) -> str:
-    text = (await store.run("diff-tree", "-p", base, head, "--", path)).decode(errors="replace")
+    text = (await store.examine_trees("diff-tree -p", base, head, path=path)).decode(errors="replace")
     start = text.find("@@")
     return text[start:].rstrip("\n") if start >= 0 else ""
 

@@ -83,6 +83,10 @@ async def plan_delete(store: Store, name: str) -> Change:
 
 async def swap(store: Store, changes: Sequence[Change]) -> None:
     """Make all changes in one git transaction, or none. Raises a Problem when git refuses."""
+    match changes:
+        case [Change(name, old, str(new))] if await store.kind(new) == "commit":
+            if store.swap_loose_ref(name, old, new):
+                return
     lines = [f"update {change.name} {change.new or ZERO} {change.old or ZERO}\n" for change in changes]
     try:
         await store.run("update-ref", "--stdin", data="".join(lines).encode())

@@ -87,7 +87,8 @@ class Gate:
         """`act`, and what the network does before and after. None: the client gets no answer."""
         record.login = self.asker(arrival)  # also of what never arrives
         slow = self._switch("SLOW", arrival, record)
-        await trio.sleep(slow.seconds or 0 if slow else 0)
+        if slow is not None:
+            await trio.sleep(slow.seconds or 0)
         before = self._switch("FLT-02", arrival, record)
         if before is not None:
             await trio.sleep(before.seconds or 0)

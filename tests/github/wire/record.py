@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from typing import Any
 
 RECORDS_KEPT = 20_000  # the oldest are forgotten
@@ -38,4 +38,4 @@ class Records:
         return record
 
     def listed(self) -> list[dict[str, Any]]:
-        return [asdict(record) for record in self.kept]
+        return [vars(record).copy() for record in self.kept]

@@ -20,6 +20,8 @@ from tests.fleet.harness import PATIENCE
 from tests.integration.standin import started
 from tests.web.month import NOTABLE, WINDOW, light_machines, month
 
+# The headless shell is Chromium without its own user interface, so a new window costs much less CPU time.
+BROWSERS = ("chromium-headless-shell", "chromium", "google-chrome", "chromium-browser")
 CHROMIUM_OPTIONS = [
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
     "--no-proxy-server",
@@ -89,8 +91,8 @@ def web_process(node, *options):
 def chromium():
     from playwright.sync_api import sync_playwright  # The demo runs without Playwright.
 
-    path = next(filter(None, map(shutil.which, ("chromium", "google-chrome", "chromium-browser"))), None)
-    assert path, "Chromium is missing: apt-get install chromium"
+    path = next(filter(None, map(shutil.which, BROWSERS)), None)
+    assert path, "Chromium is missing: apt-get install chromium-headless-shell"
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
             executable_path=Path(__file__).with_name("chromium.sh"),

@@ -49,12 +49,19 @@ python -c pass; {unpack("$VIRTUAL_ENV")}"""
 TOOLS = unpack("~/.local")
 
 
+def install_once(packages):
+    """Returns shell commands with which all runs of a check share one installation and its bytecode."""
+    return f"""shared="$XDG_CACHE_HOME/packages"
+        test -e "$shared" || pip install -q --target "$shared" {packages}
+        export PATH="$PATH:$shared/bin" PYTHONPATH="$PYTHONPATH:$shared\""""
+
+
 @pytest.mark.parametrize(
     ("prepared", "check"),
     [
         ((PYTEST, "pytest-xdist==3.6.1"), f"{ENVIRONMENT}; make test"),
         ((PYTEST, "tox==4.23.2"), f"{TOOLS}; VIRTUALENV_NO_SEED=1 tox -e py --no-list-dependencies"),
-        ((), f"pip install -q uv==0.8.22; uv venv; uv pip install {PYTEST}; uv run pytest"),
+        ((), f"{install_once('uv==0.8.22')}; uv venv; uv pip install {PYTEST}; uv run pytest"),
     ],
     ids=["make", "tox", "uv"],
 )
@@ -68,7 +75,8 @@ async def test_pytest_is_compared_test_by_test(prepared, check):
 
 
 async def test_parallel_runner_of_django_is_compared_test_by_test():
-    check = "pip install -q django==5.1.4 tblib==3.0.0; python -m django test --settings conf --parallel 2 --failfast"
+    install = install_once("django==5.1.4 tblib==3.0.0")
+    check = f"{install}; python -m django test --settings conf --parallel 2 --failfast"
     checked = await check_fix(plan(check, REPAIR, PROVE), RED | {"conf.py": ""})
     assert why_wrong(checked) == ""
     assert checked.comparison == Comparison(("test_empty.Test.test_empty",), (), ("test_a.T.test_it",))

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import zipfile
 from importlib import metadata
+from importlib.util import cache_from_source
 from pathlib import Path
 
 from tests.fleet.harness import ROOT
@@ -26,6 +27,21 @@ def build_project(folder):
     build = "import setuptools.build_meta as build; build.build_wheel('..')"
     subprocess.run([sys.executable, "-c", build], cwd=source, check=True, capture_output=True)
     return next(folder.glob("error_aggregator-*.whl"))
+
+
+def copy_bytecode(environment):
+    """Gives the project in a virtual environment the checkout's bytecode, because compiling it takes seconds.
+
+    Only a module with the same text gets its bytecode, and a module that the wheel lacks stays missing.
+    """
+    (packages,) = environment.glob("lib/*/site-packages")
+    for installed in (*packages.glob("aggregator/**/*.py"), *packages.glob("node/**/*.py")):
+        source = ROOT / installed.relative_to(packages)
+        compiled, copy = Path(cache_from_source(source)), Path(cache_from_source(installed))
+        if compiled.exists() and installed.read_bytes() == source.read_bytes():
+            shutil.copystat(source, installed)  # The bytecode names the time of its source.
+            copy.parent.mkdir(exist_ok=True)
+            shutil.copyfile(compiled, copy)
 
 
 def link_dependencies(folder):

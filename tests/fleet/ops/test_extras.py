@@ -11,6 +11,7 @@ import sys
 import tomllib
 import venv
 from contextlib import ExitStack
+from pathlib import Path
 
 import httpx
 import pytest
@@ -23,7 +24,7 @@ from tests.fleet.founding import CONFIG, HOST, cli, listening, reserve
 from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess, environment_in
 from tests.fleet.light_extra import as_node_program
 from tests.fleet.shop import eventually
-from tests.fleet.wheels import build_project, link_dependencies
+from tests.fleet.wheels import build_project, copy_bytecode, link_dependencies
 from tests.fleet.workflows import Workflows, failing
 
 pytestmark = pytest.mark.long
@@ -60,6 +61,7 @@ class Installation:
 
     def install(self, extra=""):
         self.run(f"pip install '{self.wheel}{extra}'")
+        copy_bytecode(self.programs.parent)
 
     def run(self, script, status=0, **variables):
         done = subprocess.run(
@@ -140,7 +142,9 @@ def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop
     for step in workflow["jobs"]["report"]["steps"][1:]:  # the first one provides Python
         variables = {name: context[value.strip("${ }")] for name, value in step["env"].items()}
         output = user.run(step["run"], **variables)
-        user.environment["PATH"] = f"{(tmp_path / 'path').read_text().strip()}:{os.defpath}"
+        programs = Path((tmp_path / "path").read_text().strip())
+        user.environment["PATH"] = f"{programs}:{os.defpath}"
+        copy_bytecode(programs.parent)
     assert "No module named" in user.run(f"{user.programs}/python -c 'import msgspec'", status=1)
     (issue,) = shop.issues()
     assert output.endswith("/issues/1: created\n")

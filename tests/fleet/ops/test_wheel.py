@@ -23,6 +23,7 @@ from tests.fleet.filing_node import BY_HAND, FilingNode
 from tests.fleet.founding import reserve
 from tests.fleet.harness import PATIENCE, ROOT
 from tests.fleet.shop import count_in, eventually
+from tests.fleet.wheels import copy_bytecode
 
 OFFLINE = ("--quiet", "--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir")
 CRASH = "import aggregator; aggregator.install(service='till'); raise LookupError('no bread today')"
@@ -89,13 +90,14 @@ def test_wheel_has_every_file_of_the_program(source, wheel):
 def test_installation_creates_an_issue_serves_the_page_and_has_units(
     kind, source, wheel, shop, tmp_path
 ):
-    """It takes several CPU seconds, because the installed program starts in new interpreters, without bytecode."""
+    """It takes several CPU seconds, because the installed program starts in new interpreters."""
     home = tmp_path / "my 100% venv"
     venv.create(home, symlinks=True)
     (next(home.glob("lib/*/site-packages")) / "borrowed.pth").write_text(sysconfig.get_path("purelib"))
     python, command = home / "bin/python", home / "bin/aggregator"
     wanted = wheel if kind == "wheel" else f"git+{source.as_uri()}"
     run_pip(python, "install", "--ignore-installed", "--no-compile", wanted, cwd=tmp_path)
+    copy_bytecode(home)
 
     node = FilingNode(tmp_path, shop, BY_HAND)
     node.program = ("-c", "import os, sys; os.execv(sys.argv[1], sys.argv[1:])", str(command), "node")

@@ -19,7 +19,7 @@ directory = "{directory}/state"
 [ingest]
 socket = "{directory}/ingest.sock"
 spool = ["{directory}/spool"]
-spool_interval = "100ms"
+spool_interval = "500ms"
 [bundle]
 interval = "{interval}"
 [filing]

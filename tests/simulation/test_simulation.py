@@ -195,6 +195,7 @@ def test_temporarily_fast_clock_loses_no_due_error(restarts: bool) -> None:
 @pytest.mark.parametrize("case", failed(), ids=lambda case: case.showed)
 @pytest.mark.long
 def test_plan_that_once_broke_a_promise_keeps_it_now(case: Any) -> None:
+    """This test is expensive, because each plan runs the real services of several nodes."""
     play(case.plan)
 
 

@@ -299,6 +299,7 @@ def check_duplicate_reopens(machine, shop, before):
 @pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.long
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
+    """This test is expensive, because two real nodes start on the files of each release."""
     before = unpack(release, tmp_path)
     with ExitStack() as stack:
         hub, first, second = start_fleet(stack, release, before, tmp_path)

@@ -39,6 +39,7 @@ def state_on(node, place):
 
 
 def test_rising_error_is_found_and_muted_for_the_fleet_without_javascript(visit, nodes):
+    """This test is expensive, because as the first of its file it starts the nodes and the browser."""
     page = visit(java_script_enabled=False)
     expect(page.locator("li.row").first).to_contain_text("Rising")
     page.locator("li.row", has_text="Rising").get_by_role("link", name="CUDA out of memory").click()

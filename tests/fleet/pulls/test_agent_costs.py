@@ -171,6 +171,7 @@ def attempt(installed, fork_server_of_agent, tmp_path):
 
 @pytest.mark.parametrize(("name", "steps", "cents"), [(EXAMPLE, 4, "120"), (UNKNOWN, 50, None)])
 def test_both_turns_share_the_limit_on_cost_or_steps(attempt, name, steps, cents):
+    """This test is expensive, because as the first of its file it unpacks the agent and imports LiteLLM."""
     first = attempt(("", "true"), ("", FINISH), models=[(name, "")])
     second = attempt(models=[(name, "")], usage=first.usage)
     assert (first.steps + second.steps, second.cents, second.usage) == (steps, cents, None)

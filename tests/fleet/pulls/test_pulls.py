@@ -174,7 +174,10 @@ def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> No
 async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
     tmp_path: Path, founded: Founded, hub: Hub, held: str
 ) -> None:
-    """GitHub holds the claim or the draft of the first node, and the second node sends its own meanwhile."""
+    """GitHub holds the claim or the draft of the first node, and the second node sends its own meanwhile.
+
+    This test is expensive, because real nodes check their fixes in the sandbox.
+    """
     # A node must claim and commit within a third of the takeover age, which takes seconds on a busy machine.
     patient = SETTINGS.replace('takeover_age = "60s"', 'takeover_age = "12s"')
     chosen = f'{patient}[pulls]\nrepositories = ["acme/{tmp_path.name}"]\n'

@@ -15,7 +15,7 @@ from itertools import pairwise
 from aggregator.output.failure import Failure, read_failure
 from aggregator.output.lines import clean
 from aggregator.output.reason import find_reason
-from aggregator.reporters.script import INTERPRETERS, STARTERS, is_command, leave_out_starters
+from aggregator.reporters.exec.child import INTERPRETERS, STARTERS, is_command, leave_out_starters
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """`aggregator exec` runs a command, and reports how it ended. Begin with `options`, then `command`.
 
-- its process and signals: child
+- its script, process and signals: child
 - the outputs of the command: relay, and for `--silence`: silence, processes
 - whether its end is an error: verdict, which asks stop, slurm_job, wrappers and ranks
 - its service and release: listener, running_command

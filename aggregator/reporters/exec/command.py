@@ -29,10 +29,9 @@ from aggregator.client.exit_status import (
     take_names,
     take_status,
 )
-from aggregator.reporters.exec.child import LEFT_TO_COMMAND, PASSED_ON, run_child
+from aggregator.reporters.exec.child import LEFT_TO_COMMAND, PASSED_ON, read_script, run_child
 from aggregator.reporters.exec.listener import DeploymentListener
 from aggregator.reporters.exec.relay import Relay, print_line
-from aggregator.reporters.script import read_script
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

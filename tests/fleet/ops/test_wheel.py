@@ -26,7 +26,7 @@ from tests.fleet.shop import count_in, eventually
 from tests.fleet.wheels import copy_bytecode
 
 OFFLINE = ("--quiet", "--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir")
-CRASH = "import aggregator; aggregator.install(service='till'); raise LookupError('no bread today')"
+CRASH = "import aggregator; aggregator.install(service='till'); raise LookupError('no stock today')"
 
 
 def run(*command, **options):
@@ -110,7 +110,7 @@ def test_installation_creates_an_issue_serves_the_page_and_has_units(
         eventually(lambda: list(node.counts().values()) == [3], "three crashes")
         run(command, "--config", node.config, "bundle", "--now", **outside)
         (issue,) = eventually(shop.issues, "the issue")
-        assert ("no bread today" in issue["title"], count_in(issue)) == (True, 3)
+        assert ("no stock today" in issue["title"], count_in(issue)) == (True, 3)
         web = [command, "--config", node.config, "web", "--listen", str(reserve(stack))]
         with subprocess.Popen(web, stdout=subprocess.PIPE, text=True, **outside) as server:
             try:
@@ -118,7 +118,7 @@ def test_installation_creates_an_issue_serves_the_page_and_has_units(
                     found[0] for line in server.stdout if (found := re.search(r"http\S+", line))
                 )
                 page = httpx.get(address, follow_redirects=True, trust_env=False, timeout=PATIENCE)
-                assert "no bread today" in page.text
+                assert "no stock today" in page.text
             finally:
                 server.kill()
 

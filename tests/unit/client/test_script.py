@@ -5,7 +5,7 @@ import os
 import pytest
 
 from aggregator.client.authors.wording import list_source_words
-from aggregator.reporters.script import SCRIPT_BYTES, read_script
+from aggregator.reporters.exec.child import SCRIPT_BYTES, read_script
 
 TEXT = "#!/bin/sh\necho barley\n"
 

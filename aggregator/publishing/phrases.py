@@ -26,7 +26,7 @@ _MESSAGES = """
     link has been severed, owner died, level 2 halted, level 3 halted, level 3 reset, exchange full, address changed,
     needs cleaning, a named type file, transport endpoint, shared library, multihop, non-zero, exit status, exit code,
     died with, returned more than, it returned, closed file, extra data, positional argument, can only, eof, premature,
-    is starting up, shutting down, changed size, outside of, data remains
+    is starting up, shutting down, changed size, outside of, data remains, fallen off
 """
 _FAILURE = re.compile(
     rf"(?i:\b(?:{'|'.join((*_BEGINNINGS.split(), *map(str.strip, _MESSAGES.split(','))))})"

@@ -4,6 +4,7 @@ import re
 
 from aggregator.base.text import CUT, one_line, restore
 from aggregator.publishing.evidence import choose_format
+from aggregator.publishing.phrases import introduces_person
 from aggregator.publishing.quoted_code import find_in_texts
 from aggregator.publishing.records import Publisher
 from aggregator.publishing.text import Reducer, join_omitted
@@ -54,10 +55,15 @@ def reduce_masked(text: str, publisher: Publisher) -> str:
     # A title may drop the quotes around a value, or end within one. So each word that the messages omit is a value.
     omitted = set(list_words(" ".join(publisher.texts))) - shown
     code = publisher.reducer.code.union(shown, list_words(" ".join(find_in_texts([text]))))
-    # Where no format is known, a quoted sentence most often follows the first colon.
-    format = choose_format(text, publisher.formats) or text.partition(": ")[0] + ": " + OMITTED
+    format = choose_format(text, publisher.formats) or _guess_format(text)
     reduced = Reducer(code, KnownValues(omitted)).reduce(text, format=format)
     return join_omitted(_PLACEHOLDER.sub(OMITTED, reduced))
+
+
+def _guess_format(text: str) -> str:
+    """A quoted sentence most often follows the first colon. A single word there names a program, as in `NVRM: …`."""
+    start = text.partition(": ")[0] + ": "
+    return start + OMITTED if len(start.split()) > 1 or introduces_person(start) else ""
 
 
 def is_published_form(published: str, title: str) -> bool:

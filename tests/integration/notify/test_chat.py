@@ -94,9 +94,9 @@ async def test_many_events_fit_the_limit_of_the_service_with_whole_links(mock):
 async def test_mail_names_the_error_in_its_subject():
     with mail_server() as (port, messages):
         address = ChatAddresses(f"mailto://127.0.0.1:{port}?from=node@example.org&to=ops@example.org")
-        assert await send(address, issue_created("KeyError: x\r\nBcc: all"), PATIENCE) is None
+        assert await send(address, issue_created("KeyError: x\r\nBcc: localhost"), PATIENCE) is None
     [mail] = messages
-    assert mail["subject"] == "[shop] An issue was created: KeyError: x Bcc: all"
+    assert mail["subject"] == "[shop] An issue was created: KeyError: x Bcc: localhost"
     assert (mail["to"], mail["bcc"]) == ("ops@example.org", None)
     assert LINK in mail.get_body(["plain"]).get_content()
 

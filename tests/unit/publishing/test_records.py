@@ -347,6 +347,8 @@ def test_evidence_of_a_fault_loses_its_values_and_keeps_its_device():
             "E: the order has no item that [cut] in kasse.mahnen",
         ),
         ("E: not delivered: the key is in the box", "E: not delivered: …"),
+        ("E: note: the key is in the box", "E: note: …"),
+        ("E: NVRM: the GPU needs a reset", "E: NVRM: the GPU needs a reset"),
         ("E: not delivered: access was denied", "E: not delivered: access was denied"),
         ("kasse.sh failed: no file for Eve", "kasse.sh failed: no file for …"),
         ("Outage: no connection to 203.0.113.77:5432", "Outage: no connection to 203.0.113.77:5432"),

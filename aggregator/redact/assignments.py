@@ -242,6 +242,9 @@ _COUNT = lazy_pattern(
     r"(?i)\Atokens_|(?:tokens|keys|cookies|secrets|len|length|size|(?<!ac)count|limits?|maxage|lifetime|timeout|ttl)\Z"
 )
 _PASSWORD = lazy_pattern(r"(?i)(?:pass(?:word|wd|code|phrase)?|pwd?|secret)\Z")
+_SECRET_SECTION = lazy_pattern(
+    r"(?i)(?:pass(?:word|wd|code|phrase)?|pwd?|secret|credential|key|token)s?\Z"
+)
 _NAME_PART = lazy_pattern(r"[A-Z]?[a-z]++|[A-Z]{1,64}(?![a-z])")
 _QUANTITIES = set(
     """
@@ -445,8 +448,8 @@ def _begins_message(text: str, pair: Match) -> bool:
         return False
     if _FAILURE_WORD().search(kind["name"]):
         return True
-    # These may be the fields of a structure, as in `config.auth.ApiKey` and `config.password.Admin`.
-    if is_secret_name(kind["name"]) or _PASSWORD().search(kind["module"]):
+    # These may be the fields of a structure, as in `config.auth.ApiKey` and `config.secrets.Stripe`.
+    if is_secret_name(kind["name"]) or _SECRET_SECTION().search(kind["module"]):
         return False
     return bool(sentence["third_word"]) and not _SCHEME().match(text, pair.end())
 

@@ -33,6 +33,8 @@ def test_message_after_the_type_stays(text):
         ("config.auth.ApiKey: {} was refused today", "sunshine"),
         ("config.password.Admin: {} was refused today", "sunshine"),
         ("config.secrets.Stripe: {}", "sunshine"),
+        ("config.secrets.Stripe: {} was refused today", "sunshine"),
+        ("config.tokens.Slack: {} was refused today", "sunshine"),
         ("config.secrets.Stripe: {} config.port: 80", "sunshine"),
         ("config.secrets.Stripe: {} was refused today", "abc123"),
         ("Secrets.Stripe: {} was refused today", "sunshine"),

@@ -22,7 +22,7 @@ _FROM_ENGINE = re.compile(
     r"|TypeError: Cannot destructure property '\w++' of '[^'\n]++'"
     r"|Error: Cannot find module '[^'\n]++'"
 )
-# Whoever has printed one of these texts, it has nothing but code.
+# These texts contain only code, regardless of which program has printed them.
 _ONLY_CODE = (
     # the condition of a failed assertion in C, CUDA, Rust or glog
     r"\b[A-Z_]{0,40}ASSERT\w{0,20}+\([^\n]{1,300}\) failed|Assertion [`'][^\n]{1,300}[`'] failed",
